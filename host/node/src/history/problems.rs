@@ -108,6 +108,7 @@ fn describe(condition: Condition<'_>) -> Option<(Key, Problem)> {
     let subject = match condition {
         Condition::Quota { quota, .. } => quota.to_owned(),
         Condition::Group { issue: HealthIssue::Limit(usage), .. } => usage.limit.name().to_owned(),
+        Condition::UserKeysAboveQuota { .. } => "idempotency_bytes_max".to_owned(),
         Condition::IssuerKeysStale(issuer) => issuer.to_string(),
         Condition::BackupOverdue(BackupScope::Group(group)) => group.to_string(),
         _ => String::new(),

@@ -1,9 +1,9 @@
 //! Finds the conditions of tenants and groups, for both the list of problems and the timeline.
 
 use super::{Condition, Observations, nacos::missing_gateways, quota_conditions};
-use quorate_catalog::CatalogState;
-use quorate_types::{GroupId, GroupName, NodeId, TenantShares};
-use std::cmp::Reverse;
+use quorate_catalog::{CatalogState, Group};
+use quorate_types::{GroupId, GroupLimits, GroupName, NodeId, TenantShares};
+use std::{cmp::Reverse, collections::BTreeMap};
 
 /// What a node knows about the cluster's tenants and groups.
 pub struct ClusterFacts<'a> {
@@ -38,7 +38,10 @@ impl<'a> ClusterFacts<'a> {
         conditions.extend(stale.map(|issuer| Condition::IssuerKeysStale(&issuer.name)));
         for tenant in state.access().tenants().filter(|tenant| is_selected(tenant.name.as_str())) {
             let (name, share) = (tenant.name.as_str(), usage.get(&tenant.name).copied().unwrap_or_default());
-            for mut condition in quota_conditions(name, &tenant.quotas, state.tenant_usage(name), share) {
+            // This usage takes a pass over all plugins.
+            let is_counted = tenant.quotas.groups_max.or(tenant.quotas.plugin_bytes_max).is_some();
+            let counted = if is_counted { state.tenant_usage(name) } else { (0, 0) };
+            for mut condition in quota_conditions(name, &tenant.quotas, counted, share) {
                 if let Condition::Quota { quota: "stored_bytes", largest, .. } = &mut condition {
                     *largest = self.largest_groups(name).next();
                 }
@@ -51,7 +54,30 @@ impl<'a> ClusterFacts<'a> {
             let (name, kind, level) = (&group.name, group.kind, state.level());
             conditions.extend(issues.into_iter().map(|issue| Condition::Group { name, kind, level, issue }));
         }
+        conditions.extend(user_keys_above_quota(state, groups()));
         conditions.extend(missing_gateways(self, groups()));
         conditions
     }
+}
+
+/// A user's share follows from the group's limits, so it protects other users only if those fit the storage quota.
+/// With the default retention, the keys expire within minutes.
+fn user_keys_above_quota<'a>(
+    state: &'a CatalogState,
+    groups: impl Iterator<Item = &'a Group>,
+) -> impl Iterator<Item = Condition<'a>> {
+    let default_ms = GroupLimits::default().user_idempotency_retention_ms;
+    let mut tenants = BTreeMap::<&str, Vec<&Group>>::new();
+    for group in groups
+        .filter(|group| group.phase.is_active() && group.limits.user_idempotency_retention_ms > default_ms)
+    {
+        tenants.entry(group.name.tenant()).or_default().push(group);
+    }
+    tenants.into_iter().filter_map(|(tenant, groups)| {
+        let quota_bytes = state.access().tenant(tenant)?.quotas.stored_bytes_max?;
+        let limit = |group: &&Group| group.limits.idempotency_bytes_max;
+        let bytes = groups.iter().map(limit).fold(0, u64::saturating_add);
+        let (ranges, largest) = (groups.len() as u64, &groups.into_iter().max_by_key(limit)?.name);
+        (bytes > quota_bytes).then_some(Condition::UserKeysAboveQuota { largest, ranges, quota_bytes })
+    })
 }

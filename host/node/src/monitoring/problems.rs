@@ -32,6 +32,12 @@ pub enum Condition<'a> {
         /// The group that uses most of the quota, if that is known.
         largest: Option<&'a GroupName>,
     },
+    /// The limits on users' long-lived idempotency keys, in this many ranges, exceed their tenant's storage quota.
+    UserKeysAboveQuota {
+        largest: &'a GroupName,
+        ranges: u64,
+        quota_bytes: u64,
+    },
     /// The kind of machine and the cluster's level determine how far a remedy can raise a limit.
     Group {
         name: &'a GroupName,
@@ -162,6 +168,9 @@ impl Condition<'_> {
                     ..Problem::new("quota", text, remedy)
                 }
             }
+            Self::UserKeysAboveQuota { largest, ranges, quota_bytes } => {
+                user_keys(&largest.logical(), ranges, quota_bytes)
+            }
             Self::Group { name, kind, level, issue } => group_problem(name, kind, level, issue)?,
             Self::NacosGatewayMissing(name) => missing_gateway(name),
         })
@@ -183,6 +192,19 @@ fn missing_gateway(name: &GroupName) -> Problem {
         tenant: Some(tenant.to_owned()),
         ..Problem::new("nacos_gateway_missing", text, remedy)
     }
+}
+
+fn user_keys(group: &GroupName, ranges: u64, quota_bytes: u64) -> Problem {
+    let tenant = group.tenant();
+    let text = format!(
+        "End users can fill the stored_bytes quota of tenant {tenant} with idempotency keys, because the groups that keep \
+         them longer have limits above it."
+    );
+    // The other half remains for the state.
+    let limit = (quota_bytes / 2).div_ceil(ranges).max(1);
+    let remedy =
+        format!("Raise the quota, or run `quorate group set {group} --limit idempotency_bytes_max={limit}`.");
+    Problem { tenant: Some(tenant.to_owned()), ..Problem::new("quota", text, remedy) }
 }
 
 fn stale_keys(name: &IssuerName) -> Problem {

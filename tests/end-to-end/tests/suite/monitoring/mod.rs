@@ -7,3 +7,4 @@ mod observability;
 pub(crate) mod support_bundle;
 mod trace_retries;
 mod traces;
+mod user_keys;
