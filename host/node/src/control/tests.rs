@@ -494,6 +494,8 @@ fn failed_repeat_of_a_lost_upgrade_is_reported_once_after_finalization() {
         node.change(Change::RecordRecovery { group: GROUP, epoch: 1, survivors: vec![voter(1)] });
         node.lead_group(&[(voter(1), 1_000)]);
         Arc::make_mut(&mut node.leading[0].applied).activation = Some(Arc::new(repeat.clone()));
+        let mut timeline = crate::history::ChangeTracker::default();
+        timeline.catalog(&Arc::new(node.catalog.clone()));
         let mut reported = 0;
         for effect in node.decide(true) {
             if let ControlEffect::Change { id: ChangeId::Activation(_), change } = effect {
@@ -504,6 +506,8 @@ fn failed_repeat_of_a_lost_upgrade_is_reported_once_after_finalization() {
         let group = node.catalog.group(GROUP).unwrap();
         assert_eq!((reported, group.digest), (reports, plugin(running).digest), "{level}");
         assert!(!node.catalog.is_outcome_reversed(group, &repeat));
+        let events = timeline.catalog(&Arc::new(node.catalog.clone()));
+        assert_eq!(Vec::from_iter(events.iter().map(|event| &*event.detail)), vec!["a bad row"; reports]);
     }
 }
 

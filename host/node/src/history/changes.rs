@@ -5,7 +5,7 @@ use super::{
     problems::problem_event,
 };
 use crate::monitoring::{Condition, HealthIssue};
-use quorate_catalog::{CatalogState, FinishedResharding, Group, ReshardingGoal};
+use quorate_catalog::{CatalogState, FinishedResharding, Group, ReshardingGoal, Upgrade};
 use quorate_proto::v1::{TimelineEvent, TimelineKind as Kind};
 use quorate_types::{GroupName, Level};
 use std::{collections::BTreeSet, sync::Arc};
@@ -74,7 +74,14 @@ impl ChangeTracker {
 fn upgrades(before: Option<&Group>, group: &Group) -> impl Iterator<Item = TimelineEvent> {
     let finished = before.and_then(|before| before.upgrades.iter().rfind(|one| one.outcome.is_some()));
     let known = finished.map_or(0, |upgrade| upgrade.number);
-    let new = group.upgrades.iter().filter(move |upgrade| upgrade.number > known && upgrade.edit.is_none());
+    // After a recovery, a repeated upgrade can have the opposite outcome.
+    let is_reversed = move |upgrade: &Upgrade| {
+        let mut earlier = before.iter().flat_map(|before| &before.upgrades);
+        earlier.any(|old| old.number == upgrade.number && old.has_succeeded() != upgrade.has_succeeded())
+    };
+    let new = group.upgrades.iter().filter(move |upgrade| {
+        upgrade.edit.is_none() && (upgrade.number > known || group.epoch > 0 && is_reversed(upgrade))
+    });
     new.filter_map(|upgrade| {
         let outcome = upgrade.outcome.as_ref()?;
         let kind = match outcome.failure {

@@ -207,3 +207,16 @@ fn trap_detail_has_each_line_once_and_both_ends_of_a_long_stack() {
         detail.starts_with("trap: abort\nfirst\n€") && detail.ends_with("€\nlast") && detail.len() < 3_100
     );
 }
+
+#[test]
+fn lasting_problem_is_saved_twice_a_minute_and_loads_as_one_entry() {
+    let (mut timeline, mut saved, mut loaded) = (Timeline::default(), Vec::new(), Timeline::default());
+    for time_ms in (0..600_000).step_by(5_000) {
+        let event = TimelineEvent { last_ms: time_ms + 5_000, ..in_group(Kind::Problem, time_ms, "acme", 1) };
+        saved.extend(timeline.needs_saving(&event).then(|| event.clone()));
+        timeline.add([event]);
+    }
+    assert_eq!(saved.len(), 21);
+    loaded.add(saved);
+    assert!(loaded.iter().eq(timeline.iter()));
+}

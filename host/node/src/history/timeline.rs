@@ -18,6 +18,8 @@ const BURST_KIND_BYTES_MAX: usize = 1 << 20;
 pub(super) const GROUPS_NAMED_MAX: usize = 16;
 /// A problem that returns within this time continues its entry.
 pub(super) const PROBLEM_GAP_MS: u64 = 60_000;
+/// How often the continuation of a problem is saved. The saved pieces must be close enough to join again.
+const PROBLEM_SAVE_INTERVAL_MS: u64 = PROBLEM_GAP_MS / 2;
 /// How far apart two nodes' times of one event can be.
 const OBSERVER_SKEW_MS_MAX: u64 = 10_000;
 
@@ -118,6 +120,18 @@ impl Timeline {
                 tenants.retain(|_, queue| queue.bytes > 0);
             }
         }
+    }
+
+    /// Whether an event that is about to be added must be saved, which most continuations of a problem need not.
+    #[must_use]
+    pub fn needs_saving(&self, event: &TimelineEvent) -> bool {
+        let interval = |event: &TimelineEvent| event.last_ms / PROBLEM_SAVE_INTERVAL_MS;
+        let problems = self.0.get(&Kind::Problem).and_then(|tenants| tenants.get(&event.tenant));
+        event.kind() != Kind::Problem
+            || !problems
+                .into_iter()
+                .flat_map(|queue| queue.events.iter().rev())
+                .any(|known| interval(known) == interval(event) && identity(known) == identity(event))
     }
 
     /// Removes the events that ended over a week ago.

@@ -64,6 +64,7 @@ impl History {
         }
         let stop = event(TimelineKind::NodeStopped, clock::now().wall_ms);
         self.add(None, [TimelineEvent { node: self.cluster.node().0, ..stop }]);
+        self.save_problems();
         stopped.cancel();
         let _ = timeout(LAST_WRITE_TIMEOUT, writer).await;
     }
@@ -123,11 +124,21 @@ impl History {
         let mut batch = Timeline::default();
         batch.add(events);
         let mut records = self.records();
-        records.unsaved.push(&HistoryFile::encode(&sample, batch.iter()));
+        let encoded =
+            HistoryFile::encode(&sample, batch.iter().filter(|event| records.timeline.needs_saving(event)));
+        records.unsaved.push(&encoded);
         records.timeline.add(batch.iter().cloned());
         if let Some(sample) = sample {
             records.samples.push(sample);
         }
+    }
+
+    /// Saves the exact ends of the problems, so that a restart does not split the entry of one that lasts.
+    fn save_problems(&self) {
+        let mut records = self.records();
+        let encoded =
+            HistoryFile::encode([], records.timeline.iter().filter(|event| event.problem.is_some()));
+        records.unsaved.push(&encoded);
     }
 
     /// Reads the gauges, and the cumulative values of the counters.
