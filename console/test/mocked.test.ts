@@ -123,6 +123,29 @@ describe("the console, with a mocked server", { skip: noBrowser }, () => {
     });
   });
 
+  test("warns of pending calls and messages before a rollback", async () => {
+    const group = { name: "acme/shop", plugin: "acme/shop@2" };
+    const upgrades = [{ number: "1", from: "acme/shop@1", to: group.plugin, outcome: {} }];
+    const cases: Responses[] = [
+      { "Groups/Outbox": () => ({ backlogs: [{ messages: "1" }] }) },
+      { "Tables/Scan": () => ({ rows: [{}] }) },
+    ];
+    for (const pending of cases) {
+      const responses = { "Groups/Describe": () => ({ group, upgrades }), "Groups/Rollback": () => ({}), ...pending };
+      await withResponses(responses, async (page) => {
+        await open(page, "groups/acme/shop/versions");
+        await button(page, "Roll back").click();
+        await sees(page, "Scheduled calls or callbacks may be pending.");
+      });
+    }
+  });
+
+  test("says that backups are recorded only after finalization", () =>
+    withResponses({ "Monitor/Backups": () => ({}) }, async (page) => {
+      await open(page, "backups");
+      await sees(page, "Backups are recorded only after");
+    }));
+
   test("explains a typed plugin without tables", () =>
     withResponses({ "Tables/List": () => ({}) }, async (page) => {
       await open(page, "groups/acme/shop/data");

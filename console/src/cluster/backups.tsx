@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { call } from "../api/http";
-import { ownTenant } from "../api/session";
+import { isFinalized, ownTenant } from "../api/session";
 import { timestamp } from "../format";
 import { t } from "../i18n";
 import { Action, Badge, Card, Empty, Loaded, Page, Prose, Table, Time, usePages } from "../ui";
@@ -9,7 +9,13 @@ export function BackupsScreen(): VNode {
   const [load, pager] = usePages((page, signal) => call("Monitor/Backups", page, signal), []);
   const empty = (
     <Empty icon="backups" title={t("No backups recorded")}>
-      <Prose text={t("Take one with `quorate backup create`, or back up continuously with `quorate backup run`.")} />
+      <Prose
+        text={
+          !isFinalized()
+            ? t("Backups are recorded only after `quorate cluster finalize`. Until then, use `quorate backup list`.")
+            : t("Take one with `quorate backup create`, or back up continuously with `quorate backup run`.")
+        }
+      />
     </Empty>
   );
   return (

@@ -13,7 +13,7 @@ const VALUE_CHARACTERS_MAX = 1000;
 const CALLS_MAX = 20;
 
 /** Joins the server's pages, which end early at the border of a range or after a fixed amount of work. */
-async function fillPage(request: ScanTableRequest, signal: AbortSignal): Promise<ScanTableResponse> {
+export async function fillPage(request: ScanTableRequest, signal: AbortSignal): Promise<ScanTableResponse> {
   const rows: TableRow[] = [];
   let { pageToken, pageSize = 0 } = request;
   let indexBuilding = false;

@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import { call } from "../api/http";
+import { call, hasReason } from "../api/http";
 import { useLoad } from "../api/load";
 import type { Group, Outcome, Range, Upgrade, VerifyUpgradeResponse } from "../api/types";
 import { display, fromBase64 } from "../bytes";
@@ -8,6 +8,7 @@ import { t } from "../i18n";
 import { Action, Badge, Card, Checkbox, Empty, Notice, Table, Time, type Tone, type Values } from "../ui";
 import { typedMethods } from "./playground";
 import { PluginInput } from "./plugins";
+import { fillPage } from "./rows";
 import { limitName } from "./settings";
 import { pendingChange, rollbackTarget } from "./upgrades";
 
@@ -126,6 +127,27 @@ function Verification({ report }: { report: Report }): VNode {
   );
 }
 
+/** A message becomes a call when its outcome arrives, so the outbox is read first. */
+async function mayHaveCalls(name: string, signal: AbortSignal): Promise<boolean> {
+  const outbox = await call("Groups/Outbox", { name }, signal).catch((error: unknown) =>
+    hasReason(error, "NOT_FINALIZED") ? { backlogs: undefined, missing: undefined } : undefined,
+  );
+  const calls = await fillPage({ group: name, table: "_scheduled", pageSize: 1 }, signal);
+  return !outbox || !!calls.rows?.length || !!(calls.nextPageToken ?? outbox.backlogs ?? outbox.missing);
+}
+
+function PendingCalls({ name }: { name: string }): VNode | null {
+  const { data, error } = useLoad((signal) => mayHaveCalls(name.replace(/:.*/, ""), signal), [name], 0);
+  if (error ? hasReason(error, "NO_TABLES", "TABLE_NOT_FOUND") : !data) return null;
+  return (
+    <Notice tone="warning">
+      {t(
+        "Scheduled calls or callbacks may be pending. If the other version lacks their methods, they fail until an upgrade restores them. The command below checks this first.",
+      )}
+    </Notice>
+  );
+}
+
 function VersionActions({ group, upgrades }: { group: Group; upgrades?: Upgrade[] }): VNode {
   const { name = "", plugin: current = "", sharding } = group;
   const ranges = useLoad((signal) => listRanges(group, signal), [name, !!sharding]).data;
@@ -157,6 +179,7 @@ function VersionActions({ group, upgrades }: { group: Group; upgrades?: Upgrade[
             plugin: target ?? t("the previous version"),
           })}
         </p>
+        <PendingCalls name={name} />
       </Action>
       <Action
         label={t("Verify")}
@@ -188,6 +211,7 @@ function VersionActions({ group, upgrades }: { group: Group; upgrades?: Upgrade[
           label={t("Verify first, and upgrade only if outcomes match and there are no breaking changes")}
           defaultChecked
         />
+        <PendingCalls name={name} />
       </Action>
     </>
   );

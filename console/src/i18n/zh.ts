@@ -421,6 +421,10 @@ export const zh: Record<string, string> = {
   Succeeded: "成功",
   "Switch theme": "切换主题",
   Table: "数据表",
+  "Backups are recorded only after `quorate cluster finalize`. Until then, use `quorate backup list`.":
+    "执行 `quorate cluster finalize` 后才会记录备份。在此之前，请使用 `quorate backup list`。",
+  "Scheduled calls or callbacks may be pending. If the other version lacks their methods, they fail until an upgrade restores them. The command below checks this first.":
+    "可能有待执行的定时调用或回调。如果目标版本缺少相应的方法，它们将持续失败，直到后续升级恢复这些方法。下方的命令会先检查这一点。",
   "Take one with `quorate backup create`, or back up continuously with `quorate backup run`.":
     "使用 `quorate backup create` 创建备份，或用 `quorate backup run` 持续备份。",
   "Take snapshot": "创建快照",
