@@ -378,7 +378,7 @@ type Range struct {
 	LeaderAddress string `protobuf:"bytes,6,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
 	// The IDs of the nodes that hold the range's replicas.
 	Nodes []uint64 `protobuf:"varint,7,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
-	// The last measured size of the state, in bytes. Set only with `statistics`, and if the size is known.
+	// The size of the state, in bytes. Set only with `statistics`, and if the size is known.
 	SizeBytes *uint64 `protobuf:"varint,8,opt,name=size_bytes,json=sizeBytes,proto3,oneof" json:"size_bytes,omitempty"`
 	// The recent load, in thousandths of a CPU core. Set only with `statistics`, and if the load is known.
 	Millicores *uint64 `protobuf:"varint,9,opt,name=millicores,proto3,oneof" json:"millicores,omitempty"`
