@@ -1,15 +1,16 @@
 //! Refuses an upgrade or a rollback to a version that cannot run the group's pending calls.
 
+use super::pending;
 use crate::cli::{
     failure::Failure,
     output::{count, note},
     typed::{compatibility, pending::PendingCalls},
 };
-use quorate_client::{Client, Group, MachineKind};
+use quorate_client::{Client, Group, MachineKind, Upgrade};
 use quorate_proto::{errors, reason, v1::ExportCatalogRequest};
 use quorate_schema::{MethodKind, broken_scheduled_methods};
 use quorate_types::{GroupName, PluginReference};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks an upgrade to `target`, or without one, a rollback. If the check itself fails, it only warns, because the
 /// change may be what repairs the group. For the same reason, it skips a single range.
@@ -18,17 +19,21 @@ pub(super) async fn check(
     name: &GroupName,
     target: Option<&PluginReference>,
 ) -> Result<(), Failure> {
-    let group = client.describe_group(&name.to_string()).await.ok().and_then(|described| described.group);
-    let Some(group) = group.filter(|group| group.kind() == MachineKind::Store && name.range_id().is_none())
+    let described = client.describe_group(&name.to_string()).await.unwrap_or_default();
+    let Some(group) =
+        described.group.filter(|group| group.kind() == MachineKind::Store && name.range_id().is_none())
     else {
         return Ok(());
     };
-    match stranded(client, name, &group, target).await {
+    match stranded(client, name, &group, &described.upgrades, target).await {
         Ok(lines) if !lines.is_empty() => {
             let version = target.map_or_else(|| "the previous version".to_owned(), ToString::to_string);
             let message = format!("{version} has breaking changes for the pending calls of {name}");
             let failure = Failure::new(reason::CALLS_PENDING, message).cause(lines.join("\n"));
-            return Err(failure.remedy(errors::CALLS_PENDING.remedy));
+            return Err(failure.remedy(format!(
+                "stop the requests that create them, and {}",
+                errors::CALLS_PENDING.remedy
+            )));
         }
         // The change itself reports these two errors.
         Err(failure)
@@ -41,33 +46,53 @@ pub(super) async fn check(
     Ok(())
 }
 
-/// Describes each breaking change that affects pending work.
+/// Describes each breaking change that affects a pending call. A pending message only causes a warning, because its
+/// callback is unknown, and a busy sender always has one.
 async fn stranded(
     client: &Client,
     name: &GroupName,
     group: &Group,
+    upgrades: &[Upgrade],
     target: Option<&PluginReference>,
 ) -> Result<Vec<String>, Failure> {
-    let Some(old) = compatibility::running(client, name).await?.filter(|old| !old.scheduled.is_empty())
-    else {
+    let mut versions = BTreeSet::from([group.plugin.clone()]);
+    if group.sharding.is_some() {
+        versions.extend(
+            client.list_ranges(&group.name, false).await?.ranges.into_iter().map(|range| range.plugin),
+        );
+    }
+    let (is_mixed, mut running) = (versions.len() > 1, Vec::new());
+    if is_mixed {
+        for version in versions.iter().filter_map(|version| version.parse().ok()) {
+            running.extend(compatibility::candidate(client, name, &version).await?);
+        }
+    } else {
+        running.extend(compatibility::running(client, name).await?);
+    }
+    if running.iter().all(|old| old.scheduled.is_empty()) {
         return Ok(Vec::new());
-    };
+    }
     // A message becomes a call when its outcome arrives, so this order misses none.
-    let messages: u64 =
-        client.outbox(&group.name).await?.backlogs.iter().map(|backlog| backlog.messages).sum();
+    let outbox = pending::outbox(client, &group.name).await?;
+    let may_have_messages = !outbox.backlogs.is_empty() || !outbox.missing.is_empty() || outbox.resharding;
     let mut scan = PendingCalls::new(client, name, None);
     let mut page = scan.next_page().await?;
     // Describing the other version compiles it, which is slow.
-    if messages == 0 && page.is_none() {
+    if !may_have_messages && page.is_none() {
         return Ok(Vec::new());
     }
-    let target = match target {
-        Some(target) => Some(target.clone()),
-        None => rollback_target(client, name, group.id).await?,
+    let target = match (target, repair_target(group, upgrades, is_mixed)) {
+        (Some(target), _) => Some(target.clone()),
+        (None, Some(target)) => target.parse().ok(),
+        (None, None) => rollback_target(client, name, group.id).await?,
     };
     let Some(target) = target else { return Ok(Vec::new()) };
     let new = compatibility::candidate(client, name, &target).await?;
-    let broken = broken_scheduled_methods(&old, new.as_ref());
+    let broken: BTreeMap<_, _> = running
+        .iter()
+        .flat_map(|old| broken_scheduled_methods(old, new.as_ref()))
+        .map(|(method, change)| (change.to_string(), method))
+        .collect();
     let mut calls = BTreeMap::<String, u64>::new();
     while let Some(found) = page.filter(|_| !broken.is_empty()) {
         for call in found {
@@ -75,13 +100,28 @@ async fn stranded(
         }
         page = scan.next_page().await?;
     }
-    let lines = broken.into_iter().filter_map(|(method, change)| match calls.get(&method.name) {
-        Some(calls) => Some(format!("{change} ({})", count(*calls, "call", "calls"))),
-        None => (method.kind == MethodKind::Callback && messages > 0).then(|| {
-            format!("{change} ({} may name it)", count(messages, "pending message", "pending messages"))
-        }),
+    let mut lines = Vec::new();
+    for (change, method) in broken {
+        if let Some(calls) = calls.get(&method.name) {
+            lines.push(format!("{change} ({})", count(*calls, "call", "calls")));
+        } else if method.kind == MethodKind::Callback && may_have_messages {
+            note(&format!(
+                "warning: {change} (a pending message may name it); check `quorate group calls {name}`"
+            ));
+        }
+    }
+    Ok(lines)
+}
+
+/// Returns the target of a rollback after a change that reached only some ranges. Mirrors the catalog's `upgrade_sharded`.
+fn repair_target<'a>(group: &'a Group, upgrades: &'a [Upgrade], is_mixed: bool) -> Option<&'a String> {
+    let last = upgrades.iter().rfind(|upgrade| upgrade.settings.is_none());
+    let unfinished = last.filter(|last| {
+        group.sharding.is_some()
+            && last.rollback
+            && last.outcome.as_ref().is_none_or(|outcome| !outcome.failure.is_empty())
     });
-    Ok(lines.collect())
+    unfinished.map(|rollback| &rollback.to).or(is_mixed.then_some(&group.plugin))
 }
 
 /// Reads the catalog, because a group's history lacks the versions that it inherited in a restore.

@@ -121,28 +121,31 @@ async fn version_that_lacks_a_pending_callback_is_refused() {
     }
     let cluster = start(1, &older).await;
     let upgrade = || json(&cluster, "group upgrade test/shop test/probe-rust@1");
-    let assert_refused = |line: &str, pending: &str| {
-        let output = run(&cluster, line);
-        assert_fails(&output, reason::CALLS_PENDING);
-        assert!(
-            output
-                .stderr
-                .contains(&format!("callback addDone: was removed; pending calls may fail ({pending})")),
-            "{output:?}"
-        );
-    };
-    upgrade();
+    let removed =
+        |pending: &str| format!("callback addDone: was removed; pending calls may fail ({pending})");
+    // The rollback first has to undo an upgrade of only the second range.
+    let range = json(&cluster, "group ranges test/shop")["ranges"][1]["name"].take();
+    json(&cluster, &format!("group upgrade {} test/probe-rust@1", range.as_str().expect("a name")));
     json(&cluster, "group outbox test/shop --hold");
     json(&cluster, "call test/shop forward route=paris id=a group=shop kind=add amount=5");
-    assert_refused("group rollback test/shop", "1 pending message may name it");
+    let output = run(&cluster, "group rollback test/shop");
+    assert!(
+        output.code == 0 && output.stderr.contains(&removed("a pending message may name it")),
+        "{output:?}"
+    );
 
-    json(&cluster, "group rollback test/shop --accept-differences");
     json(&cluster, "group outbox test/shop --release");
     wait_for_problems(&cluster, &["calls_failing"]).await;
     // The pause keeps the callback pending after the upgrade.
     json(&cluster, "group pause test/shop");
     upgrade();
-    assert_refused("group upgrade test/shop test/probe-rust@0", "1 call");
+    for line in ["group upgrade test/shop test/probe-rust@0", "group rollback test/shop"] {
+        let output = run(&cluster, line);
+        assert_fails(&output, reason::CALLS_PENDING);
+        assert!(output.stderr.contains(&removed("1 call")), "{output:?}");
+    }
+    json(&cluster, "group rollback test/shop --accept-differences");
+    upgrade();
     json(&cluster, "group resume test/shop");
     wait_for_problems(&cluster, &[]).await;
     wait::until("the callback has run", async || {
