@@ -57,7 +57,10 @@ const SUITES: &[Suite] = &[
     ),
     any_tier(&[RUNNERS], &[Files(&["xtask/src/test/runners.rs"])]),
     any_tier(&[(END_TO_END, &["first_plugins"])], &[Files(&["docs/plugins/first.md", "guest-sdk"])]),
-    any_tier(&[(END_TO_END, &["monitoring::broken_states", "monitoring::observability"])], &[Prometheus]),
+    any_tier(
+        &[(END_TO_END, &["monitoring::broken_states", "monitoring::observability", "quotas::fuel"])],
+        &[Prometheus],
+    ),
     any_tier(&[(END_TO_END, &["deployment::load_balancer"])], &[Nginx]),
     any_tier(&[(NACOS, &["dns"])], &[Dig]),
     any_tier(

@@ -17,6 +17,7 @@ mod pages;
 mod placement;
 mod plugins;
 mod python;
+mod quotas;
 mod ranges;
 mod security;
 mod storage;

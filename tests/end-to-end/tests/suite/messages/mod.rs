@@ -7,6 +7,7 @@ mod endpoints;
 mod grants;
 mod outbox;
 mod scripts;
+mod stale_leaders;
 
 use crate::api::retained_events::{handle, json, run};
 use quorate_client::Outcome;

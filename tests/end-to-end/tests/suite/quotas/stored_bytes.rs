@@ -1,0 +1,134 @@
+//! Tests that a tenant's usage follows the bytes that it really stores, and that its quota bounds them.
+
+use super::{expect_stored_bytes, ranges, size_of_rows, start, stored_bytes, submit};
+use crate::{api::retained_events::json, load::long_deadline_client, monitoring::broken_states::problems};
+use quorate_client::{CallOutcome, reason, v1::SearchGroupsRequest};
+use quorate_end_to_end::{
+    Cluster,
+    careless::{call, counter},
+    requests::reason_of,
+    wait,
+};
+use serde_json::{Value, json};
+
+const QUOTA: &str = "--stored-bytes 5000000";
+const QUOTA_ROWS: u64 = 50;
+/// The quota, its reserve of a quarter, and the runs that are in flight when the group is marked.
+const ROWS_MAX: u64 = 67;
+
+/// Repeats a command that grows the state, until the quota refuses or admits it.
+async fn expect_full(cluster: &Cluster, expected: bool, method: &str, arguments: impl Fn() -> Value) {
+    wait::until(&format!("the group is full: {expected}"), async || {
+        let result = cluster.submit_to(1, "app", &call(method, &arguments())).await;
+        match &result {
+            Err(status) if expected && reason_of(status) == reason::QUOTA_EXCEEDED => Ok(()),
+            Ok(_) if !expected => Ok(()),
+            _ => Err(format!("{result:?}")),
+        }
+    })
+    .await;
+}
+
+/// Waits until the loop has stored `rows_min`, and both the tenant's usage and a problem show that.
+async fn expect_reported_excess(cluster: &Cluster, rows_min: u64, rows_max: u64) {
+    wait::until("the excess is reported", async || {
+        let (bytes, problems) = (stored_bytes(cluster).unwrap_or(0), problems(cluster, "app", "quota").await);
+        let rows = counter(cluster, "app", "rows").await;
+        assert!(rows <= rows_max, "{rows} rows are stored, and {bytes} bytes are reported");
+        let names_group = |problem: &Value| {
+            problem["kind"] == "quota"
+                && problem["critical"] == true
+                && problem.to_string().contains("test/app")
+        };
+        let is_reported =
+            rows >= rows_min && size_of_rows(rows).contains(&bytes) && problems.iter().any(names_group);
+        if is_reported { Ok(()) } else { Err(format!("{rows} rows, {bytes} bytes, {problems:?}")) }
+    })
+    .await;
+}
+
+async fn assert_loop_stops_at_the_quota(task: Value, rows_min: u64) {
+    let cluster = start("", "careless", QUOTA).await;
+    submit(&cluster, "start", json!({"count": 1, "task": task})).await;
+    expect_reported_excess(&cluster, rows_min, ROWS_MAX).await;
+    let refused = cluster.submit_to(1, "app", &call("store", &json!({"rows": 1}))).await;
+    assert_eq!(reason_of(&refused.expect_err("the group is full")), reason::QUOTA_EXCEEDED);
+
+    submit(&cluster, "stop", json!({})).await;
+    expect_stored_bytes(&cluster, size_of_rows(0)).await;
+    expect_full(&cluster, false, "store", || json!({"rows": 1})).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn repeating_timer_stops_at_the_quota_and_its_reserve() {
+    assert_loop_stops_at_the_quota(json!({"rows": 1}), QUOTA_ROWS * 5 / 4).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn message_loop_stops_at_the_quota() {
+    assert_loop_stops_at_the_quota(json!({"rows": 1, "via": "app"}), QUOTA_ROWS).await;
+}
+
+async fn assert_memory_machine_becomes_full(method: &str) {
+    let cluster = start("", "careless-memory", QUOTA).await;
+    submit(&cluster, method, json!({"rows": 59})).await;
+    expect_reported_excess(&cluster, 60, 60).await;
+    expect_full(&cluster, true, "store", || json!({"rows": 10})).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn memory_that_a_small_command_allocates_fills_the_quota() {
+    assert_memory_machine_becomes_full("store").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn memory_that_timers_allocate_fills_the_quota() {
+    assert_memory_machine_becomes_full("storeLater").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tenant_range_and_monitor_agree_with_what_was_stored_and_freed() {
+    let cluster = start("", "careless", "--stored-bytes 1000000000").await;
+    json(&cluster, "group shard test/app --fixed");
+    let client = long_deadline_client(cluster.addresses());
+    for (method, arguments, rows) in [("store", json!({"rows": 29}), 30), ("stop", json!({}), 0)] {
+        submit(&cluster, method, arguments).await;
+        wait::until(&format!("all sizes are that of {rows} rows"), async || {
+            let groups =
+                client.monitor().groups(SearchGroupsRequest::default()).await.expect("a list").groups;
+            let app = groups
+                .iter()
+                .find(|summary| summary.group.as_ref().is_some_and(|group| group.name == "test/app"));
+            let sizes = [
+                stored_bytes(&cluster),
+                ranges(&cluster)[0]["size_bytes"].as_u64(),
+                app.map(|app| app.state_bytes),
+            ];
+            let is_right = |size: &Option<u64>| size.is_some_and(|bytes| size_of_rows(rows).contains(&bytes));
+            if sizes.iter().all(is_right) { Ok(()) } else { Err(format!("{sizes:?}")) }
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn group_that_is_full_of_pending_calls_logs_their_outcomes() {
+    const CALLS: u64 = 100;
+    let cluster = start("", "careless", "--stored-bytes 500000").await;
+    submit(&cluster, "pay", json!({"count": CALLS, "path": format!("/{}", "x".repeat(5_000))})).await;
+    let new_counter = || json!({"name": fastrand::u64(..).to_string()});
+    expect_full(&cluster, true, "increment", new_counter).await;
+
+    let mut worker = long_deadline_client(cluster.addresses()).serve_endpoint("test/pay", 10);
+    for _ in 0..CALLS {
+        let call =
+            wait::until("a call arrives", async || worker.next().await.map_err(|error| error.to_string()));
+        call.await.finish(CallOutcome::Reply("".into())).expect("it is short");
+    }
+    wait::until("every callback has run", async || match counter(&cluster, "app", "outcomes").await {
+        CALLS => Ok(()),
+        outcomes => Err(format!("{outcomes} outcomes")),
+    })
+    .await;
+    expect_full(&cluster, false, "increment", new_counter).await;
+}
