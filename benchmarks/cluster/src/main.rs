@@ -69,7 +69,7 @@ enum Command {
     Growth(growth::Arguments),
     /// Register instances as Nacos clients do, and measure the push latency to subscribers
     Nacos(nacos::Arguments),
-    /// Measure how a noisy neighbor affects another tenant
+    /// Measure how a noisy neighbor affects another tenant, and a careless user or tenant affects end users
     Neighbour(neighbour::Arguments),
     /// Run a process that imitates the CPU and disk usage of a node
     #[command(hide = true)]
@@ -114,6 +114,7 @@ async fn main() -> ExitCode {
         Command::Endurance(arguments) => return endurance::run(&arguments).await,
         Command::Growth(arguments) => return growth::run(&arguments).await,
         Command::Indexes(arguments) => return indexes::run(&arguments).await,
+        Command::Neighbour(arguments) => return neighbour::run(&arguments).await,
         Command::Placement(arguments) => return placement::run(&arguments).await,
         Command::Ranges(arguments) => return ranges::run(&arguments).await,
         Command::Retention(arguments) => return retention::run(&arguments).await,
@@ -123,7 +124,6 @@ async fn main() -> ExitCode {
         Command::Density(arguments) => density::run(&arguments).await,
         Command::Dev(arguments) => dev::run(&arguments).await,
         Command::Nacos(arguments) => nacos::run(&arguments).await,
-        Command::Neighbour(arguments) => neighbour::run(&arguments).await,
         Command::NeighbourProgram(arguments) => neighbour::program::run(&arguments),
         Command::Shares(arguments) => shares::run(&arguments).await,
         Command::Snapshot(arguments) => snapshot::run(&arguments).await,

@@ -3,10 +3,9 @@
 //! Its clients run on low-priority threads. They share a machine with the nodes, and would otherwise take CPU
 //! time from the measured tenant that remote clients would not.
 
-use super::load::Load;
+use super::{load::Load, runtimes};
 use quorate_client::{Client, ClientConfig, CreateGroupRequest};
 use quorate_end_to_end::component;
-use rustix::process::{getpriority_process, setpriority_process};
 use std::{
     fs,
     sync::{
@@ -15,15 +14,10 @@ use std::{
     },
     time::Duration,
 };
-use tokio::{
-    runtime::{Builder, Runtime},
-    task::JoinSet,
-};
+use tokio::{runtime::Runtime, task::JoinSet};
 
 /// The client's deadline for one command, including retries.
 const DEADLINE: Duration = Duration::from_secs(60);
-/// The niceness added to the client threads.
-const NICENESS: i32 = 10;
 /// The number of callers per group. Each waits for a reply before its next command.
 const CALLERS: usize = 4;
 /// The size of each value that the snapshot workload writes. Each group's state has `VALUES` of them.
@@ -66,13 +60,7 @@ impl RunningLoad {
 impl BusyTenant {
     /// Creates `groups` groups, half with the `kv` plugin and half with `faulty`.
     pub(super) async fn start(addresses: Vec<String>, groups: usize) -> Self {
-        let mut builder = Builder::new_multi_thread();
-        let niceness = getpriority_process(None).unwrap_or_default();
-        builder.worker_threads(2).enable_all().on_thread_start(move || {
-            // On Linux, `None` selects the calling thread.
-            setpriority_process(None, niceness + NICENESS).expect("a thread may lower its priority");
-        });
-        let runtime = builder.build().expect("the runtime starts");
+        let runtime = runtimes::low_priority();
         let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
         let client = Client::lazy(addresses.clone(), config).expect("valid addresses");
         let group_names =

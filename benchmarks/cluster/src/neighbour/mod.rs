@@ -1,10 +1,12 @@
 //! Measures how a noisy neighbor with many groups affects the p99 latency of a tenant with a steady load.
 //! Each workload is compared with an idle cluster, and with an unrelated process that uses as much CPU and
-//! disk.
+//! disk. [`fairness`] measures end users instead.
 
 mod busy;
+mod fairness;
 mod load;
 pub(crate) mod program;
+mod runtimes;
 mod steady;
 
 use crate::figures::{format_spread, log_progress, milliseconds, print_line, ratio};
@@ -13,7 +15,10 @@ use clap::Args;
 use load::Load;
 use program::{ClusterUsage, UsageRate};
 use quorate_end_to_end::{Cluster, Settings};
-use std::time::{Duration, Instant};
+use std::{
+    process::ExitCode,
+    time::{Duration, Instant},
+};
 use steady::{Round, Schedule, SteadyTenant};
 use tokio::time::sleep;
 
@@ -25,35 +30,53 @@ const THROTTLE_RELEASE_TIME: Duration = Duration::from_millis(3_500);
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// Workload of the noisy neighbor
-    #[arg(long, value_enum, value_delimiter = ',', default_values_t = Load::ALL)]
+    /// Workloads of a noisy neighbor, under which a tenant is measured. Without this and --scenarios, everything runs
+    #[arg(long, value_enum, value_delimiter = ',', conflicts_with_all = ["scenarios", "window_seconds"])]
     loads: Vec<Load>,
     /// Number of groups of the noisy neighbor
     #[arg(long, default_value_t = 64)]
     groups: usize,
     /// Commands per second of the measured tenant
-    #[arg(long, default_value_t = 200)]
+    #[arg(long, default_value_t = 200, conflicts_with = "scenarios")]
     rate: u32,
     /// Number of rounds for each workload, each preceded by a quiet round
-    #[arg(long, default_value_t = 3)]
+    #[arg(long, default_value_t = 3, conflicts_with = "scenarios")]
     rounds: usize,
     /// Duration of a round, in seconds
-    #[arg(long, default_value_t = 5)]
+    #[arg(long, default_value_t = 5, conflicts_with = "scenarios")]
     seconds: u16,
     /// Maximum number of seconds by which a round is extended to replace seconds with CPU steal
-    #[arg(long, default_value_t = 20)]
+    #[arg(long, default_value_t = 20, conflicts_with = "scenarios")]
     spare_seconds: u16,
     /// Overrides `limits.management_time_percent` on the nodes
     #[arg(long)]
     management_time_percent: Option<u32>,
+    #[command(flatten)]
+    fairness: fairness::Arguments,
 }
 
-pub(crate) async fn run(arguments: &Arguments) {
+pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
+    let runs_all = arguments.loads.is_empty() && !arguments.fairness.names_scenarios();
+    let loads = if runs_all { &Load::ALL[..] } else { &arguments.loads };
+    if !loads.is_empty() {
+        measure_tenant(arguments, loads).await;
+    }
+    if runs_all || arguments.fairness.names_scenarios() {
+        return fairness::run(&start_cluster(arguments).await, &arguments.fairness, arguments.groups).await;
+    }
+    ExitCode::SUCCESS
+}
+
+async fn start_cluster(arguments: &Arguments) -> Cluster {
     let mut settings = Settings::default();
     if let Some(percent) = arguments.management_time_percent {
         settings.configuration = format!("[limits]\nmanagement_time_percent = {percent}\n");
     }
-    let cluster = Cluster::start_with(settings).await;
+    Cluster::start_with(settings).await
+}
+
+async fn measure_tenant(arguments: &Arguments, loads: &[Load]) {
+    let cluster = start_cluster(arguments).await;
     for plugin in ["kv", "faulty"] {
         cluster.upload(plugin).await;
     }
@@ -69,7 +92,7 @@ pub(crate) async fn run(arguments: &Arguments) {
          twice the first, or the last)",
         arguments.groups
     ));
-    for load in &arguments.loads {
+    for load in loads {
         log_progress(&format!("{load}, {} rounds", arguments.rounds));
         let (mut idle, mut with_neighbor, mut program) = (Vec::new(), Vec::new(), Vec::new());
         let mut throughput_fraction = 0.0;

@@ -1,13 +1,10 @@
 //! The measured tenant, which submits commands at a steady rate and records their latency.
 
+use super::runtimes;
 use crate::{figures::percentile, process::stolen_time};
 use quorate_client::{Client, ClientConfig};
-use quorate_runtime::configure_tokio_workers;
 use std::time::{Duration, Instant};
-use tokio::{
-    runtime::{Builder, Runtime},
-    task::JoinSet,
-};
+use tokio::{runtime::Runtime, task::JoinSet};
 
 const GROUP: &str = "test/steady";
 /// The client's deadline for one command, including retries.
@@ -56,9 +53,7 @@ pub(super) struct SteadyTenant {
 
 impl SteadyTenant {
     pub(super) async fn start(addresses: Vec<String>) -> Self {
-        let mut builder = Builder::new_multi_thread();
-        configure_tokio_workers(&mut builder);
-        let runtime = builder.enable_all().build().expect("the runtime starts");
+        let runtime = runtimes::prompt();
         let config = ClientConfig { deadline: DEADLINE, ..ClientConfig::default() };
         let connecting = runtime.spawn(Client::connect_with(addresses, config));
         let client = connecting.await.expect("the task does not panic").expect("the client connects");
