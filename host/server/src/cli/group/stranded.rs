@@ -62,8 +62,13 @@ async fn stranded(
         );
     }
     let (is_mixed, mut running) = (versions.len() > 1, Vec::new());
+    let target = target.cloned().or_else(|| repair_target(group, upgrades, is_mixed)?.parse().ok());
     if is_mixed {
-        for version in versions.iter().filter_map(|version| version.parse().ok()) {
+        for version in versions
+            .iter()
+            .filter_map(|version| version.parse().ok())
+            .filter(|version| Some(version) != target.as_ref())
+        {
             running.extend(compatibility::candidate(client, name, &version).await?);
         }
     } else {
@@ -81,10 +86,9 @@ async fn stranded(
     if !may_have_messages && page.is_none() {
         return Ok(Vec::new());
     }
-    let target = match (target, repair_target(group, upgrades, is_mixed)) {
-        (Some(target), _) => Some(target.clone()),
-        (None, Some(target)) => target.parse().ok(),
-        (None, None) => rollback_target(client, name, group.id).await?,
+    let target = match target {
+        Some(target) => Some(target),
+        None => rollback_target(client, name, group.id).await?,
     };
     let Some(target) = target else { return Ok(Vec::new()) };
     let new = compatibility::candidate(client, name, &target).await?;
