@@ -419,7 +419,12 @@ fn exceeded_quota(refused: &Status) -> Option<String> {
 /// Checks that the tenant is charged for one snapshot of a memory machine, although each of the three
 /// replicas stores its own copy.
 async fn assert_storage_counts_one_replica(cluster: &Cluster) {
-    cluster.submit_reply("group", "add 1").await;
+    // A session would count with the size that its limits use, and not with that of its rows in the snapshot.
+    wait::until("a command without a session is applied", || async {
+        let leader = cluster.leader("group").await;
+        cluster.submit_to(leader, "group", "add 1").await.map_err(|status| status.to_string())
+    })
+    .await;
     assert_eq!(cluster.quorate(&["group", "snapshot", "test/group"]).code, 0);
     let snapshots = wait::until("each replica has its snapshot", || async {
         let mut snapshots = Vec::new();
@@ -451,12 +456,12 @@ async fn rate_limited_tenant_gets_retry_delay_and_keeps_sessions_and_timers() {
     /// limit.
     const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(50);
     let cluster = Cluster::start().await;
-    for (group, plugin) in [("group", "counter"), ("locks", "lock")] {
-        cluster.upload(plugin).await;
-        cluster.create(group, plugin).await;
-    }
+    cluster.upload("counter").await;
+    cluster.create("group", "counter").await;
     assert_eq!(cluster.quorate(&["tenant", "create", "test"]).code, 0);
     assert_storage_counts_one_replica(&cluster).await;
+    cluster.upload("lock").await;
+    cluster.create("locks", "lock").await;
     let quota = ["tenant", "quota", "test", "--commands-per-second", "1"];
     assert_eq!(cluster.quorate(&quota).code, 0);
     let without_options = cluster.quorate(&["tenant", "quota", "test"]);
