@@ -22,10 +22,13 @@ use tokio::{task::spawn_blocking, time::sleep};
 const APPLICATION_FILE: &str = "tenant = 'shop'\n[plugins.payouts]\ncomponent = 'payouts.wasm'\n\
     [groups.payouts]\nplugin = 'payouts'\nlimits = { fuel_per_command = 2_000_000_000 }\n";
 const VERSION_MARKER: &[u8] = b"version-0";
-/// A command that runs for a fraction of a second, so that a slow log needs too few entries to cause a checkpoint.
-const SLOW_COMMAND: &str = "spin 20000000";
-/// How long a slow log takes to apply. Its replay should outlast an election and the start of a gateway.
-const SLOW_LOG_DURATION: Duration = Duration::from_secs(4);
+/// A slow command's work doubles until it takes this long. A slow log then has too few entries to cause a checkpoint.
+const SLOW_COMMAND_DURATION: Duration = Duration::from_millis(150);
+const SPIN_ROUNDS_MIN: u64 = 1_000_000;
+const SPIN_ROUNDS_MAX: u64 = 32_000_000;
+/// The seconds of slow commands before the calls. Their replay should outlast an election and the start of a gateway.
+const SLOW_SECONDS_BEFORE_CALLS: u64 = 5;
+const SLOW_SECONDS_AFTER_CALLS: u64 = 1;
 /// The time for which a gateway gets the chance to make held calls.
 const HOLD_DURATION: Duration = Duration::from_secs(1);
 const BURST_PAYOUTS: usize = 3;
@@ -148,17 +151,33 @@ impl MixedRun {
         self.release_calls().await;
     }
 
-    /// Restarts the cluster with a log in which calls are pending for a long stretch. A leader that acts while it
-    /// replays that stretch hands them to the new gateway.
-    async fn restart_after(&self, fate: Fate, shutdown: Shutdown) {
-        self.kill_gateway();
-        // This postpones the next checkpoint, which would cut the stretch from the log.
-        self.admin.ok(&format!("group snapshot {PAYOUTS_GROUP}")).await;
-        let unsent = self.add_burst(0).await;
-        let started_at = Instant::now();
-        while started_at.elapsed() < SLOW_LOG_DURATION {
-            self.submit_to_payouts(SLOW_COMMAND).await;
+    /// Makes the log about this much slower to replay. Each second has a command, even if a fault delays another.
+    async fn slow_down_log(&self, seconds: u64) {
+        let mut rounds = SPIN_ROUNDS_MIN;
+        for _ in 0..seconds {
+            let started_at = Instant::now();
+            while started_at.elapsed() < Duration::from_secs(1) {
+                let sent_at = Instant::now();
+                self.submit_to_payouts(&format!("spin {rounds}")).await;
+                if sent_at.elapsed() < SLOW_COMMAND_DURATION {
+                    rounds = SPIN_ROUNDS_MAX.min(rounds * 2);
+                }
+            }
         }
+    }
+
+    /// Restarts the cluster with a slow log, late in which calls enter an empty outbox. A leader that acts during the
+    /// replay then starts a courier, and hands them to the new gateway.
+    async fn restart_after(&self, fate: Fate, shutdown: Shutdown) {
+        // This postpones the next checkpoint, which would shorten the replay.
+        self.admin.ok(&format!("group snapshot {PAYOUTS_GROUP}")).await;
+        let exclusive = self.payments.gate.write().await;
+        self.slow_down_log(SLOW_SECONDS_BEFORE_CALLS).await;
+        self.settle_payouts().await;
+        drop(exclusive);
+        self.kill_gateway();
+        let unsent = self.add_burst(0).await;
+        self.slow_down_log(SLOW_SECONDS_AFTER_CALLS).await;
         match fate {
             Fate::Finish => {
                 self.restart_gateway();
@@ -167,10 +186,12 @@ impl MixedRun {
             Fate::Hold => self.hold_calls().await,
             Fate::Drop => self.drop_calls(&unsent).await,
         }
-        self.restart_cluster(shutdown, DEPOSED_LEADER_MARGIN).await;
+        // Another fault would delay the election until the replay is over.
+        let no_faults = self.restart_cluster(shutdown, DEPOSED_LEADER_MARGIN).await;
         self.restart_gateway();
         // A linearizable query waits for the end of the replay.
         self.check_payouts().await;
+        drop(no_faults);
         if fate == Fate::Hold {
             self.release_calls().await;
         }

@@ -4,7 +4,7 @@ use super::MixedRun;
 use crate::Node;
 use fastrand::Rng;
 use std::{ops::Range, os::unix::process::ExitStatusExt, time::Duration};
-use tokio::time::sleep;
+use tokio::{sync::MutexGuard, time::sleep};
 
 /// The time between two faults, in milliseconds.
 const FAULT_INTERVAL_MS: Range<u64> = 2_000..9_000;
@@ -49,9 +49,10 @@ impl MixedRun {
         }
     }
 
-    /// Stops all nodes at once, and starts them after `downtime`, without waiting until they are ready.
-    pub(super) async fn restart_cluster(&self, shutdown: Shutdown, downtime: Duration) {
-        let _exclusive = self.node_faults.lock().await;
+    /// Stops all nodes at once, and starts them after `downtime`, without waiting until they are ready. No node
+    /// fails until the guard is dropped.
+    pub(super) async fn restart_cluster(&self, shutdown: Shutdown, downtime: Duration) -> MutexGuard<'_, ()> {
+        let exclusive = self.node_faults.lock().await;
         let nodes: Vec<u64> =
             self.cluster.borrow().nodes().iter().filter(|node| node.is_running()).map(Node::id).collect();
         if shutdown == Shutdown::Clean {
@@ -68,6 +69,7 @@ impl MixedRun {
         }
         sleep(downtime).await;
         nodes.iter().for_each(|node| self.cluster.borrow_mut().node_mut(*node).start());
+        exclusive
     }
 
     pub(super) fn assert_backup_service_runs(&self) {
