@@ -34,7 +34,7 @@ impl MemoryMachine for Careless {
             Some("burn") => work::burn(number("steps")?.cast_signed()),
             Some("store") => (0..number("rows")?).for_each(|_| self.add_row()),
             Some("storeLater") => {
-                (0..number("rows")?).for_each(|id| context.set_timer(id, context.time_ms()))
+                (0..number("rows")?).for_each(|id| context.set_timer(id, context.time_ms()));
             }
             Some("pay") => {
                 let call = Message {
