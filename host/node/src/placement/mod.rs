@@ -14,6 +14,7 @@ mod liveness;
 mod messages;
 mod moves;
 mod policy;
+mod range_report;
 mod ranges;
 mod reporter;
 mod resizing;
@@ -30,6 +31,7 @@ pub use driver::Driver;
 pub use inspection::Inspection;
 pub use messages::{DriverEffect, DriverInput, DriverView};
 pub use policy::DriverPolicy;
+pub use range_report::range_report;
 pub use reporter::{GroupSample, Reporter, priorities};
 pub use views::{
     DriverMetrics, DriverWait, GroupExplanation, MoveInFlight, NodeOverview, Overview, RebalancePlan,

@@ -15,7 +15,8 @@ pub use live::LiveReader;
 pub use recent::{EventId, EventIdError, GroupEvent, RecentEvents};
 pub use retained::{EventPage, NextPage, RetainedReader};
 pub use sharded::{
-    FeedPage, FeedStart, Merge, MergeEffect, MergeRefusal, RangeCursor, RangeSet, ShardedCursor, is_unused,
+    ConsumerVisits, FeedPage, FeedStart, Merge, MergeEffect, MergeRefusal, RangeCursor, RangeSet,
+    ShardedCursor, awaits_first_slice, is_acknowledged, is_unused,
 };
 pub use start::{Opening, WatchCursor, WatchCursorError, WatchSpec, WatchStart};
 

@@ -2,8 +2,11 @@
 
 use crate::replicas::{Registry, ReplicaShared};
 use quorate_consensus::Role;
-use quorate_node::placement::{GroupSample, priorities};
-use quorate_types::{GroupId, RangeReport};
+use quorate_node::{
+    LeadingReplica,
+    placement::{GroupSample, priorities, range_report},
+};
+use quorate_types::GroupId;
 use std::collections::BTreeMap;
 
 /// The latest sample of each led group. Sampling never involves Raft, so it wakes no hibernating group.
@@ -34,9 +37,9 @@ fn sample(replica: &ReplicaShared) -> Option<GroupSample> {
     if raft_role.role != Role::Leader || replica.failure().is_some() {
         return None;
     }
-    let (applied, size) = {
+    let (applied, size, can_reshard, keys_crowded_until_ms) = {
         let progress = replica.progress();
-        (progress.applied.clone(), progress.size)
+        (progress.applied.clone(), progress.size, progress.can_reshard, progress.keys_crowded_until_ms)
     };
     Some(GroupSample {
         group: replica.group,
@@ -45,31 +48,8 @@ fn sample(replica: &ReplicaShared) -> Option<GroupSample> {
         command_time,
         query_time,
         priorities: priorities(&applied.configuration),
-        range: applied.range.as_ref().and_then(|_| range_report(replica)),
-    })
-}
-
-/// Returns `None` while the measured size predates the current bounds, or the range does not serve its keys.
-fn range_report(replica: &ReplicaShared) -> Option<Box<RangeReport>> {
-    let point = replica.leading()?.applied;
-    let (median, is_ascending) = point.range.as_ref().map(|range| {
-        let sample = replica.key_sample();
-        (sample.median(range), sample.is_ascending(range))
-    })?;
-    let progress = replica.progress();
-    let (range, size) = (progress.applied.range.as_ref()?, progress.size);
-    let is_settled = range.closed_through >= range.newest_resharding()
-        && !size.is_outdated
-        && !progress.applied.is_fenced()
-        && !progress.applied.poison.is_frozen();
-    is_settled.then(|| {
-        Box::new(RangeReport {
-            bounds: range.bounds.clone(),
-            bytes: size.plugin_bytes,
-            can_reshard: progress.can_reshard,
-            median,
-            is_ascending,
-            keys_crowded_until_ms: progress.keys_crowded_until_ms,
-        })
+        range: LeadingReplica::new(replica.group, raft_role, applied).and_then(|leader| {
+            range_report(&leader, size, &replica.key_sample(), can_reshard, keys_crowded_until_ms)
+        }),
     })
 }

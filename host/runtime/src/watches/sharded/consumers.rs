@@ -3,14 +3,14 @@
 use super::wire;
 use crate::{Deadline, RequestError, watches::Watches};
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate_node::watching::{RangeCursor, ShardedCursor, WatchCursor};
+use quorate_node::watching::{ConsumerVisits, RangeCursor, ShardedCursor};
 use quorate_proto::{
     entry::ConsumerChange,
     peer::v1::{ChangeConsumer, events_reply::Reply, events_request::Request},
 };
 use quorate_replica::tables::RetentionRefusal;
 use quorate_types::{ConsumerName, GroupId, GroupName};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The number of ranges that one request contacts at a time.
 const RANGES_IN_FLIGHT_MAX: usize = 32;
@@ -37,8 +37,11 @@ pub struct ShardedConsumer {
     pub oldest_pending_ms: Option<u64>,
 }
 
-fn change_request(name: &ConsumerName, change: ConsumerChange) -> Request {
-    Request::Change(ChangeConsumer { name: name.to_string(), change: Some(wire::encode_change(change)) })
+fn change_requests(name: &ConsumerName, changes: Vec<(GroupId, ConsumerChange)>) -> Vec<(GroupId, Request)> {
+    let request = |change| {
+        Request::Change(ChangeConsumer { name: name.to_string(), change: Some(wire::encode_change(change)) })
+    };
+    changes.into_iter().map(|(range, change)| (range, request(change))).collect()
 }
 
 impl Watches {
@@ -53,18 +56,10 @@ impl Watches {
         change: ConsumerChange,
         deadline: Deadline,
     ) -> Result<bool, RequestError> {
-        // The first slice of a split or merge carries a copy of the consumers, and can recreate a deleted one
-        // in the target range. The source replies only once that slice is settled, so a second visit deletes
-        // the copy.
-        let visits = if change == ConsumerChange::Delete { 2 } else { 1 };
-        let (mut visited, mut has_changed) = (BTreeSet::new(), false);
-        // A split may copy its source's consumers just before they change, so this repeats until no range is new.
+        let (mut visits, mut has_changed) = (ConsumerVisits::new(change), false);
         loop {
-            let ranges = self.current_ranges(group, deadline).await?.ranges.into_iter();
-            let requests: Vec<_> = ranges
-                .filter(|range| (0..visits).any(|visit| visited.insert((*range, visit))))
-                .map(|range| (range, change_request(consumer, change)))
-                .collect();
+            let set = self.current_ranges(group, deadline).await?;
+            let requests = change_requests(consumer, visits.next_changes(&set));
             if requests.is_empty() {
                 return Ok(has_changed);
             }
@@ -93,17 +88,8 @@ impl Watches {
         if !cursor.ranges.keys().all(|range| set.ranges.contains(range)) {
             set = self.current_ranges(group, deadline).await?;
         }
-        let mut requests = Vec::new();
-        // The client's cursor may name any group. A range that was deleted has nothing left to acknowledge.
-        for (range, part) in cursor.ranges.iter().filter(|(range, _)| set.ranges.contains(range)) {
-            let WatchCursor::Retained(position) = part.cursor else { return Err(unknown()) };
-            requests.push((*range, change_request(consumer, ConsumerChange::Acknowledge(position))));
-        }
-        let deleted = (cursor.ranges.len() - requests.len()) as u64;
-        if cursor.group != group || cursor.ranges.is_empty() || deleted > set.removed {
-            return Err(unknown());
-        }
-        self.call_each(requests, deadline).await.map(drop)
+        let changes = cursor.acknowledgements(&set).ok_or_else(unknown)?;
+        self.call_each(change_requests(consumer, changes), deadline).await.map(drop)
     }
 
     /// Lists the consumers, with a linearizable read of each range.

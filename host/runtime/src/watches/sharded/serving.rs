@@ -9,9 +9,11 @@ use crate::{
     watches::{Watch, Watches},
 };
 use futures::{StreamExt, stream};
-use quorate_node::watching::{FeedStart, WatchMessage, WatchSpec, WatchStart, is_unused};
+use quorate_node::watching::{
+    FeedStart, WatchMessage, WatchSpec, WatchStart, awaits_first_slice, is_acknowledged, is_unused,
+};
 use quorate_proto::{
-    entry::{ConsumerChange, ConsumerCommand},
+    entry::ConsumerChange,
     peer::v1::{self, events_reply::Reply, events_request::Request},
 };
 use quorate_replica::{ports::AppliedPoint, tables::EventStream};
@@ -75,12 +77,10 @@ impl Watches {
             Some(Request::Change(change)) => {
                 let command = wire::decode_change(change)?;
                 let is_needed = !is_acknowledged(&*self.applied_point(range)?, &command);
-                let is_deletion = command.change == ConsumerChange::Delete;
+                let change = command.change;
                 let has_changed =
                     is_needed && self.requests.change_consumer(range, command, deadline).await?;
-                if is_deletion {
-                    self.await_first_slice(range, deadline).await?;
-                }
+                self.await_first_slice(range, change, deadline).await?;
                 Ok(Reply::Changed(has_changed))
             }
             Some(Request::ListConsumers(_)) => {
@@ -118,11 +118,14 @@ impl Watches {
         Ok(watch)
     }
 
-    /// Waits while the first slice of a split or merge is in flight from this range. That slice has a copy of
-    /// its consumers.
-    async fn await_first_slice(&self, range: GroupId, deadline: Deadline) -> Result<(), RequestError> {
-        let outgoing = |point: &AppliedPoint| Some(point.range.as_ref()?.outgoing.as_ref()?.id.number);
-        while outgoing(&*self.applied_point(range)?) == Some(1) {
+    /// Waits until the range may confirm a change of a consumer.
+    async fn await_first_slice(
+        &self,
+        range: GroupId,
+        change: ConsumerChange,
+        deadline: Deadline,
+    ) -> Result<(), RequestError> {
+        while awaits_first_slice(&*self.applied_point(range)?, change) {
             if !deadline.wait_for_next_poll().await {
                 let detail = "the first slice of a split or merge is in flight".to_owned();
                 return Err(RequestError::GroupNotReady { group: range, detail });
@@ -185,13 +188,6 @@ impl Feed {
             round: self.completed_round,
         }))
     }
-}
-
-/// Whether the command acknowledges nothing new. A cursor names every range, and only those that advanced need a write.
-fn is_acknowledged(point: &AppliedPoint, command: &ConsumerCommand) -> bool {
-    let ConsumerChange::Acknowledge(cursor) = command.change else { return false };
-    let consumer = point.tables.events.as_ref().and_then(|stream| stream.consumer(&command.name));
-    consumer.map_or(is_unused(point) && cursor.number == 0, |consumer| consumer.cursor == cursor)
 }
 
 fn consumers(stream: &EventStream) -> v1::RangeConsumers {
