@@ -130,49 +130,61 @@ pub fn catch(bug: Bug, first: u64, seeds_max: u64, steps: u64) -> BugSearch {
 /// search still finds another seed.
 fn known_seed(bug: Bug) -> Option<u64> {
     match bug {
+        Bug::FollowAcrossRecovery => Some(2_528),
         Bug::IneligibleSuccessor => Some(1_269),
-        Bug::FollowAcrossRecovery => Some(1_114),
         Bug::RefuseNeedlessSnapshot => Some(660),
+        Bug::StaleTransferReport => Some(296),
         Bug::ImportWithoutEvents => Some(283),
         Bug::RecreateRemovedReplica => Some(206),
-        Bug::IgnoreOutgoingVoters => Some(198),
+        Bug::SuspensionUndetected => Some(145),
         Bug::DropBrokenReplica => Some(126),
-        Bug::StaleTransferReport | Bug::DropVerdict => Some(105),
+        Bug::GapUnreported => Some(103),
+        Bug::IgnoreFailedSync => Some(97),
         Bug::ImportWithTail => Some(92),
-        Bug::RecoveredKeepsBounds | Bug::RecoverAsUnsharded => Some(77),
+        Bug::RecoverAsUnsharded => Some(77),
         Bug::MonotonicClockJumps => Some(76),
         Bug::CompileWithoutBackoff => Some(68),
         Bug::FreshBeforeApplied => Some(64),
-        Bug::IgnoreFailedSync => Some(60),
+        Bug::RecoveredKeepsBounds => Some(57),
         Bug::UseTornWrite => Some(51),
-        Bug::UnscopedSession | Bug::CallbackOutOfOrder => Some(50),
-        Bug::ReadBeforeFirstCommit | Bug::IsolatedWatch => Some(43),
-        Bug::HideRecovery => Some(39),
-        Bug::GapUnreported | Bug::LeaseOutlivesTimeout => Some(28),
-        Bug::SkipTornCommit | Bug::PromoteEmptyLearner => Some(25),
-        Bug::ForgetVote => Some(23),
-        Bug::AuditByName | Bug::FinalizeWithoutOperator => Some(20),
-        Bug::IgnorePriorities => Some(10),
-        Bug::ReleaseAfterClose => Some(7),
-        Bug::NoBalancingTolerance | Bug::AdoptWithoutHostPairs => Some(6),
-        Bug::CutIgnoresFloors | Bug::WaitForOutboxSpace | Bug::BudgetBlocksOldest => Some(5),
-        Bug::BoundsBeforeReadIndex | Bug::SliceWithoutLastNumber => Some(4),
-        Bug::ReclaimSliceOnTimeout
-        | Bug::AdoptTwice
-        | Bug::AnswerTwice
-        | Bug::CutIgnoresAnswers
-        | Bug::ForgetEmptyInterval
-        | Bug::MissChangeDuringRerun
-        | Bug::LiveStaysAfterSplit
+        Bug::IsolatedWatch | Bug::ReadBeforeFirstCommit => Some(43),
+        Bug::HideRecovery | Bug::RefuseAppendedCommand => Some(39),
+        Bug::UnscopedSession | Bug::WatchRepeatsEntry => Some(35),
+        Bug::ForgetVote => Some(34),
+        Bug::PruneNeededBase => Some(33),
+        Bug::LeaseOutlivesTimeout | Bug::IgnorePriorities => Some(28),
+        Bug::TrimPastConsumer => Some(27),
+        Bug::SkipTornCommit => Some(26),
+        Bug::FinalizeWithoutOperator | Bug::AuditByName => Some(20),
+        Bug::DeleteConsumerOnce => Some(11),
+        Bug::BoundsBeforeSession => Some(10),
+        Bug::ReleaseAfterClose | Bug::CallWithoutQuorum => Some(8),
+        Bug::RedirectNotStored => Some(7),
+        Bug::AdoptWithoutHostPairs | Bug::NoBalancingTolerance => Some(6),
+        Bug::WaitForOutboxSpace | Bug::BudgetBlocksOldest => Some(5),
+        Bug::SliceWithoutLastNumber
+        | Bug::BoundsBeforeReadIndex
+        | Bug::ReclaimSliceOnTimeout
+        | Bug::IgnorePeerContact => Some(4),
+        Bug::KeyWithoutUser
         | Bug::ShareAnswer
-        | Bug::KeyWithoutUser => Some(3),
-        Bug::CountDriverStall
-        | Bug::IgnorePeerContact
-        | Bug::AdoptWithoutAdvancingTime
-        | Bug::SliceWithoutRecords
+        | Bug::LiveStaysAfterSplit
+        | Bug::MissChangeDuringRerun
+        | Bug::CutIgnoresFloors
+        | Bug::CutIgnoresAnswers
+        | Bug::AnswerTwice
+        | Bug::MergeEventsOutOfOrder
+        | Bug::AdoptTwice
+        | Bug::BoundsAtProposalOnly
+        | Bug::CountDriverStall
+        | Bug::DropMissesSlice => Some(3),
+        Bug::CheckOnlyAtOpen
         | Bug::SliceWithoutOutbox
-        | Bug::FloorWithOldBounds
-        | Bug::CheckOnlyAtOpen => Some(2),
+        | Bug::SliceWithoutRecords
+        | Bug::AdoptWithoutAdvancingTime
+        | Bug::DeleteRangeWithSessions
+        | Bug::SliceWithoutFloors
+        | Bug::FloorWithOldBounds => Some(2),
         _ => None,
     }
 }

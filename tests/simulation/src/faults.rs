@@ -85,7 +85,7 @@ fault_kinds! {
     Backups = "backups";
     /// The archive's object store fails, loses responses, and executes requests after they have timed out.
     Store = "store";
-    /// Backup and restore clients hang or are killed.
+    /// Backup and restore clients hang or are killed, and gateways disconnect.
     Clients = "clients";
     /// Nodes die permanently. This and the following kinds occur only in the placement scenario.
     Death = "death";

@@ -9,7 +9,7 @@ pub struct Settings {
     /// The seed from which every random decision derives.
     pub seed: u64,
     pub scenario: Scenario,
-    /// The number of steps before the faults stop. A step is one event, or four outside the general scenario.
+    /// The number of steps before the faults stop. A step is one event, or several outside the general scenario.
     pub steps: u64,
     /// The bug to plant in the host, if any.
     pub bug: Option<Bug>,
@@ -435,6 +435,14 @@ coverage! {
     /// Restores that had to leave out entries, because the archived logs of two ranges disagreed about a move
     /// of keys between them.
     restores_truncated = "ranges: restores truncated";
+    /// Creations and deletions of consumers that completed during a split or merge.
+    consumer_changes_resharding = "ranges: consumers changed while resharding";
+    /// Ticks at which a deletion waited for the slice that had a copy of its consumer.
+    consumer_deletions_delayed = "ranges: consumer deletions awaiting a slice";
+    /// Consumers that restarted from their acknowledged position.
+    consumers_resumed = "ranges: consumers resumed";
+    /// Events that a consumer of the sharded group received.
+    events_consumed = "ranges: events consumed";
     /// Messages that their receivers ran.
     deliveries_run = "messages: deliveries run";
     /// Repeated deliveries that received the recorded outcome.
@@ -487,6 +495,22 @@ coverage! {
     messages_restored = "messages: restored in flight";
     /// Forks of a state with pending messages.
     outboxes_forked = "messages: forks with pending messages";
+    /// Calls that a gateway made to the endpoint.
+    calls_started = "messages: calls started";
+    /// Calls whose idempotency key the endpoint had seen before.
+    calls_repeated = "messages: calls repeated";
+    /// Calls that could no longer start once a gateway was ready for them.
+    calls_withdrawn = "messages: queued calls withdrawn";
+    /// Backlogs that waited for a gateway, counted at every poll.
+    couriers_without_gateway = "messages: backlogs without a gateway";
+    /// Entries with pending messages that a restarted replica replayed while it already led.
+    replays_while_leading = "messages: entries replayed by leaders";
+    /// Holds and releases that completed during a split or merge.
+    holds_resharding = "messages: holds while resharding";
+    /// Times that a drop waited for a slice in flight.
+    drops_delayed = "messages: drops awaiting a slice";
+    /// Dropped messages that a completed drop had to cover.
+    messages_dropped = "messages: covered by drops";
     /// Runs of live queries after their first.
     live_reruns = "live: reruns";
     /// Live answers that were compared with a fresh query.
@@ -505,6 +529,38 @@ coverage! {
     live_streams_revoked = "live: streams revoked";
     /// Commands whose idempotency key another end user had chosen too.
     user_keys_shared = "live: idempotency keys of several users";
+    /// JWTs that a lagging node accepted after a quorum read.
+    jwts_caught_up = "live: JWTs accepted after catching up";
+    /// Live queries that ended because their node could not confirm its permissions.
+    live_streams_outdated = "live: streams ended by outdated permissions";
+    /// Live answers that were computed in the slow lane.
+    slow_lane_answers = "live: answers in the slow lane";
+    /// Commands that were refused because their user had run out of fuel.
+    user_commands_refused = "live: commands over a user's budget";
+    /// Counts of stored bytes that were compared with the pairs.
+    sizes_checked = "stored sizes checked";
+    /// Entries whose timers grew a range.
+    timers_stored = "quotas: entries of timers that stored";
+    /// Entries whose deliveries grew a range.
+    messages_stored = "quotas: entries of messages that stored";
+    /// Ranges that became full before the faults ended.
+    ranges_marked = "quotas: ranges marked amid faults";
+    /// Commands and deliveries that a full range refused.
+    commands_over_quota = "quotas: commands refused as full";
+    /// Full ranges whose timers used up the reserve.
+    reserves_exhausted = "quotas: reserves exhausted";
+    /// Runs in which several nodes led the ranges of a tenant that became full.
+    quotas_shared = "quotas: enforced across nodes";
+    /// Passes of an enforcer without a response from the catalog's leader.
+    quota_reports_lost = "quotas: reports unanswered";
+    /// Commands and deliveries that a rate limit refused.
+    commands_rate_limited = "quotas: commands over the rate limit";
+    /// Commands that the throttle of an oversized range refused.
+    commands_throttled = "quotas: commands throttled";
+    /// Splits that the placement driver proposed.
+    driver_splits = "quotas: splits by the driver";
+    /// Merges that the placement driver proposed.
+    driver_merges = "quotas: merges by the driver";
     /// Client histories that were checked for linearizability.
     histories = "histories checked";
     /// Client histories that were too complex for the checker to decide.

@@ -14,6 +14,8 @@ pub enum Scenario {
     Messages,
     /// Live queries and commands of end users, on a group that is split and merged.
     Live,
+    /// A tenant's quotas, and the placement driver's splits and merges, on a group that grows and shrinks.
+    Quotas,
 }
 
 impl Scenario {
@@ -23,12 +25,13 @@ impl Scenario {
         match self {
             Self::General => 1,
             Self::Placement | Self::Ranges | Self::Messages | Self::Live => 4,
+            Self::Quotas => 2,
         }
     }
 
     /// Whether the scenario splits and merges a sharded group.
     pub(crate) fn has_ranges(self) -> bool {
-        matches!(self, Self::Ranges | Self::Messages | Self::Live)
+        matches!(self, Self::Ranges | Self::Messages | Self::Live | Self::Quotas)
     }
 
     /// Returns the scenario's name on the command line.
@@ -39,6 +42,7 @@ impl Scenario {
             Self::Ranges => "ranges",
             Self::Messages => "messages",
             Self::Live => "live",
+            Self::Quotas => "quotas",
         }
     }
 

@@ -33,6 +33,9 @@ fn planted_message_bugs_violate_their_invariants() {
     for (bug, invariant, steps) in [
         (Bug::DeliveryWithoutAfter, Invariant::MessagesOrdered, STEPS),
         (Bug::RefuseOnTimeout, Invariant::OneTrueOutcome, STEPS),
+        (Bug::ActDuringReplay, Invariant::OnlyPendingSent, STEPS),
+        (Bug::CallWithoutQuorum, Invariant::OnlyPendingSent, STEPS),
+        (Bug::DropMissesSlice, Invariant::OutboxChangesComplete, STEPS),
         // These show only at the end of a run.
         (Bug::CutIgnoresAnswers, Invariant::CutConsistent, STEPS / 4),
         (Bug::ForkDelivers, Invariant::ForksIsolated, STEPS / 4),

@@ -79,7 +79,7 @@ fn ranges_scenario_is_deterministic() {
 #[test]
 fn live_scenario_violates_no_invariant_and_reaches_its_coverage_counters() {
     let settings = Settings { scenario: Scenario::Live, ..Settings::new(0, STEPS) };
-    let campaign = run_seeds(&settings, 8, 1, 1, &|_| {});
+    let campaign = run_seeds(&settings, 8, 2, 1, &|_| {});
     for (settings, outcome) in &campaign.failures {
         assert_eq!(outcome.violation, None, "{}", settings.command());
     }
@@ -106,8 +106,29 @@ fn live_scenario_catches_its_planted_bugs() {
         (Bug::ShareAnswer, Invariant::UsersIsolated),
         (Bug::KeyWithoutUser, Invariant::UsersIsolated),
         (Bug::CheckOnlyAtOpen, Invariant::RevokedStreamsEnd),
+        (Bug::RefuseJwtWhileLagging, Invariant::NewUsersAccepted),
     ] {
         assert_eq!(catch(bug, 1, SEEDS_PER_BUG, STEPS / 2).invariant(), Some(invariant), "{bug}");
+    }
+}
+
+#[test]
+fn quotas_scenario_is_deterministic() {
+    let settings = Settings { scenario: Scenario::Quotas, ..Settings::new(1, STEPS / 4) };
+    let outcome = run(&settings);
+    assert_eq!(outcome.violation, None);
+    assert!(outcome.coverage.driver_splits > 0 && outcome.coverage.reserves_exhausted > 0);
+    assert_eq!(outcome.trace_hash, run(&settings).trace_hash);
+}
+
+#[test]
+fn planted_quota_and_consumer_bugs_violate_their_invariants() {
+    for (bug, invariant, steps) in [
+        (Bug::TimerGrowthUncounted, Invariant::SizesCounted, STEPS / 4),
+        (Bug::TimersIgnoreRateLimit, Invariant::RatesLimited, STEPS / 4),
+        (Bug::DeleteConsumerOnce, Invariant::ConsumersComplete, STEPS),
+    ] {
+        assert_eq!(catch(bug, 1, SEEDS_PER_BUG, steps).invariant(), Some(invariant), "{bug}");
     }
 }
 

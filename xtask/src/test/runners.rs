@@ -98,6 +98,11 @@ mod simulator {
     }
 
     #[test]
+    fn quotas() -> Result<()> {
+        run("--scenario quotas --seeds 20 --everywhere")
+    }
+
+    #[test]
     fn planted_bugs() -> Result<()> {
         run("--planted")
     }

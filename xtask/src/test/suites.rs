@@ -215,7 +215,7 @@ const SUITES: &[Suite] = &[
         ],
     ),
     second_tier(
-        "the simulator's 650 seeds and all planted bugs",
+        "the simulator's 670 seeds and all planted bugs",
         &[(XTASK, &["runners::simulator"])],
         &[Simulator],
     ),

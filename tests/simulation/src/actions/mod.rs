@@ -222,6 +222,10 @@ impl Simulation {
     /// resumes.
     fn suspend(&mut self) {
         let id = NodeId(self.random.suspensions.between(1, self.plan.nodes));
+        self.suspend_node(id);
+    }
+
+    pub(crate) fn suspend_node(&mut self, id: NodeId) {
         let duration = Duration::from_millis(self.random.suspensions.between(50, 5_000));
         let (since, until) = (self.now, self.now + duration);
         let node = self.node(id);

@@ -204,8 +204,29 @@ invariants! {
     LiveAnswersAdvance = "live answers never go back";
     /// No end user receives another's answer, or the stored outcome of another's command.
     UsersIsolated = "no user gets another's answer";
-    /// A node ends a user's streams once it knows that their issuer was deleted or replaced.
+    /// A node ends a user's streams once it knows that their issuer was deleted or replaced, or once its
+    /// permissions are outdated.
     RevokedStreamsEnd = "a removed issuer's streams end";
+    /// A node that can reach a quorum of the catalog refuses no JWT of a registered issuer.
+    NewUsersAccepted = "a new issuer's users are accepted";
+    /// Only a costly user's queries move to the slow lane, and only that user runs out of fuel.
+    BudgetsSeparate = "users pay only for their own work";
+    /// A leader starts no call or delivery that it must know to be finished, dropped or held.
+    OnlyPendingSent = "no finished, dropped or held message is sent";
+    /// A completed drop covers all earlier messages, and a completed hold or release all present and future ranges.
+    OutboxChangesComplete = "holds and drops reach every range";
+    /// A created consumer is in every range that has keys, and a deleted one in none.
+    ConsumersComplete = "consumers are in all ranges or none";
+    /// A sharded group's consumer receives exactly the events that it has not acknowledged, in order for each key.
+    ConsumersResume = "consumers resume where they stopped";
+    /// A store machine's count of bytes is exact, or else misses no more than it declares as unverified.
+    SizesCounted = "counted sizes match the stored pairs";
+    /// A tenant is soon full if it exceeds its quota, and only then. It then grows only by its reserve.
+    StorageLimited = "storage quotas are enforced";
+    /// A rate limit slows a tenant's timers down, but stops neither them nor its clients.
+    RatesLimited = "timers keep to the rate limit";
+    /// The driver splits exactly the large ranges, and merges the small ones. No range outgrows its throttle.
+    RangesFollowSizes = "ranges follow their sizes";
     /// Once the faults end, the cluster heals and serves requests.
     Available = "a cluster without faults is available";
     /// Nothing panics.

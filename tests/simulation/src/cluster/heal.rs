@@ -129,7 +129,9 @@ impl Simulation {
             return Some("its leader is not established".into());
         }
         self.unfreeze(group);
-        self.set_group_full(group, false);
+        if !self.has_quotas() {
+            self.set_group_full(group, false);
+        }
         self.unblock_stream(leader, group);
         // Reset priorities of 0 before the other checks, because a node with a wrong clock stays the leader
         // if no other voter is allowed to lead.

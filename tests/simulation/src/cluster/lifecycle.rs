@@ -97,9 +97,11 @@ impl Simulation {
             cluster: "simulated".to_owned(),
             configured_nodes: self.plan.configured_nodes(),
             labels: match self.settings.scenario {
-                Scenario::General | Scenario::Ranges | Scenario::Messages | Scenario::Live => {
-                    Labels::default()
-                }
+                Scenario::General
+                | Scenario::Ranges
+                | Scenario::Messages
+                | Scenario::Live
+                | Scenario::Quotas => Labels::default(),
                 Scenario::Placement => self.placement.profile.labels(id),
             },
         };
@@ -122,6 +124,8 @@ impl Simulation {
             failed_groups: BTreeSet::new(),
             controller,
             reporter: Reporter::new(incarnation + 1),
+            quotas: Default::default(),
+            access: Default::default(),
             driver: None,
             is_disk_stalled: false,
             refresh: None,

@@ -118,6 +118,10 @@ impl Simulation {
             // A recovery may lose entries, so that answers do go back.
             without.insert(FaultKind::QuorumLoss);
         }
+        if settings.scenario == Scenario::Quotas {
+            // The groups must recover without an operator.
+            without.extend([FaultKind::QuorumLoss, FaultKind::Members, FaultKind::Priorities]);
+        }
         let faults = Faults::draw(settings.seed, &without);
         plan.backups = plan.backups.filter(|_| faults.is_enabled(FaultKind::Backups));
         let mut simulation = Self {
@@ -192,6 +196,9 @@ impl Simulation {
         }
         if self.checks.violation().is_none() && self.settings.scenario == Scenario::Placement {
             self.finish_placement();
+        }
+        if self.checks.violation().is_none() && self.has_quotas() {
+            self.finish_quotas();
         }
         if self.checks.violation().is_none() {
             self.heal();

@@ -11,7 +11,7 @@ pub(crate) use versions::{
     CompiledPlugins, PluginVersions, VERSIONS, digest, find_by_digest, reference, state_version,
 };
 
-use crate::{disk::lock, random::mix, ranges::PLUGIN_FLAW, trace::fingerprint};
+use crate::{disk::lock, random::mix, trace::fingerprint};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -57,7 +57,7 @@ impl SimulatedPlugin {
             plugin: NativePlugin::new(kind).with_execution(execution),
             counters: versions
                 .uses_counter_plugin
-                .then(|| CounterPlugin { flaw: Some(PLUGIN_FLAW), ..CounterPlugin::new(kind) }),
+                .then(|| CounterPlugin { flaw: versions.counter_flaw, ..CounterPlugin::new(kind) }),
             cost_version: versions.forced_execution.unwrap_or(execution),
             version,
             is_at_capacity: versions.is_at_capacity.clone(),

@@ -3,6 +3,7 @@
 use super::{SharedInstance, SimulatedPlugin};
 use crate::disk::lock;
 use quorate_replica::ports::{Plugin, Plugins};
+use quorate_replica_testing::Flaw;
 use quorate_types::{CodeId, ExecutionVersion, MachineKind, PluginDigest, PluginReference};
 use std::{
     collections::BTreeSet,
@@ -53,6 +54,7 @@ pub(crate) struct PluginVersions {
     /// Whether these are versions of the counter plugin, which runs in the scenario that splits and merges
     /// ranges.
     pub(crate) uses_counter_plugin: bool,
+    pub(crate) counter_flaw: Option<Flaw>,
 }
 
 impl PluginVersions {
@@ -72,6 +74,7 @@ impl PluginVersions {
             forced_version,
             forced_execution,
             uses_counter_plugin: false,
+            counter_flaw: None,
         }
     }
 

@@ -24,6 +24,10 @@ use quorate_replica::{
 use quorate_types::{Attestation, GroupId, MachineKind, NodeId};
 use std::time::Duration;
 
+/// The longest step of a replay in the messages scenario. Simulated logs are short, and a replica would otherwise
+/// finish before it is elected.
+const REPLAY_DELAY_US_MAX: u64 = 400_000;
+
 /// The effects that an applier produces in the simulator.
 type Effects = Vec<ApplyEffect<Waiter>>;
 
@@ -190,7 +194,9 @@ impl Simulation {
             ApplyEffect::SendAttestation { to, attestation } => self.send_attestation(id, to, attestation),
             ApplyEffect::Discard { fault, .. } => self.on_replica_fault(id, group, &fault),
             ApplyEffect::Notice(notice) => self.on_apply_notice(id, group, &notice),
-            ApplyEffect::PublishStatus if self.has_messages() => self.notify_courier(id, group),
+            ApplyEffect::PublishStatus if self.has_messages() || self.has_quotas() => {
+                self.notify_courier(id, group);
+            }
             ApplyEffect::Query { .. }
             | ApplyEffect::Refused { .. }
             | ApplyEffect::State { .. }
@@ -203,6 +209,7 @@ impl Simulation {
 
     /// Checks an applied entry against the other replicas and the model, and answers its requests.
     fn on_entry_applied(&mut self, id: NodeId, group: GroupId, applied: AppliedEntry) {
+        self.charge_entry(id, group, &applied);
         let Some(local) = self.local_replica(id, group) else { return };
         let (point, limits) = (local.applied().clone(), local.replica().limits().clone());
         self.coverage.entries_applied += 1;
@@ -468,7 +475,12 @@ impl Simulation {
 
     /// Appends an input to the queue of a replica's applier.
     pub(crate) fn enqueue_apply(&mut self, id: NodeId, group: GroupId, input: ApplyInput) {
-        let delay = delay(&mut self.random.work, self.faults.work_delay_us_max);
+        let is_slow_replay = self.has_messages()
+            && self.faults.is_enabled(FaultKind::Slow)
+            && !group.is_catalog()
+            && self.local_replica(id, group).is_some_and(|local| local.is_replaying());
+        let delay_us_max = if is_slow_replay { REPLAY_DELAY_US_MAX } else { self.faults.work_delay_us_max };
+        let delay = delay(&mut self.random.work, delay_us_max);
         let incarnation = self.node(id).incarnation;
         if let Some(local) = self.local_replica(id, group) {
             local.apply_queue.push_back(input);

@@ -12,6 +12,7 @@ mod logs;
 mod observing;
 mod opening;
 mod raft_workers;
+mod sizes;
 mod snapshots;
 mod syncing;
 mod tables;
@@ -23,6 +24,7 @@ pub(crate) use duplicate_leaders::DuplicateReplicas;
 pub(crate) use log_terms::LogTerms;
 pub(crate) use observing::ObserveWork;
 pub(crate) use raft_workers::RaftWorkers;
+pub(crate) use sizes::FRAMING_BYTES_MAX;
 pub(crate) use syncing::draw_snapshot_settings;
 pub(crate) use tables::EventSource;
 pub(crate) use transfers::Transfers;
@@ -35,7 +37,7 @@ use crate::{
     disk::{Disk, LogHistory, LogQueue, SnapshotStore, StateDatabase},
     machine::{CompiledPlugins, SimulatedPlugin},
     placement::LocalDriver,
-    ranges::LiveHost,
+    ranges::{LiveHost, NodeAccess, NodeQuotas},
 };
 use quorate_catalog::CatalogHandle;
 use quorate_consensus::{ClockReport, Input, RaftMessage, RequestId, Role};
@@ -44,10 +46,11 @@ use quorate_node::{
     applying::{Applier, LocalSnapshotPolicy, Wake},
     control::Controller,
     placement::Reporter,
+    quotas::Limiter,
     requests::Freshness,
 };
 use quorate_replica::{
-    BackgroundCheckpoint, Replica, StateSync, StoreSnapshot,
+    BackgroundCheckpoint, KeySample, Replica, StateSync, StoreSnapshot,
     ports::{AppliedPoint, LifecycleEvent},
 };
 use quorate_types::{ClusterId, CodeId, GroupId, Level, MachineKind, NodeId, PluginDigest, ReplicaId};
@@ -106,7 +109,9 @@ pub(crate) struct NodeProcess {
     pub(crate) failed_groups: BTreeSet<GroupId>,
     pub(crate) controller: Controller,
     pub(crate) reporter: Reporter,
-    /// The placement driver, while the node leads the catalog in the placement scenario.
+    pub(crate) quotas: NodeQuotas,
+    pub(crate) access: NodeAccess,
+    /// The placement driver, while the node leads the catalog in the placement and quotas scenarios.
     pub(crate) driver: Option<LocalDriver>,
     /// Whether the node has noticed that its disk is stalled.
     pub(crate) is_disk_stalled: bool,
@@ -146,6 +151,10 @@ pub(crate) struct LocalReplica {
     /// The replica's plugin. `None` for the catalog.
     pub(crate) plugin: Option<SimulatedPlugin>,
     pub(crate) applier: Applier<Waiter>,
+    pub(crate) limiter: Arc<Limiter>,
+    pub(crate) key_sample: KeySample,
+    /// The last entry that any replica had applied when this one was opened.
+    pub(crate) replay_end: u64,
     pub(crate) observer: ObserverDriver,
     pub(crate) feed: Feed,
     pub(crate) live: LiveHost,
@@ -190,6 +199,10 @@ impl LocalReplica {
     pub(crate) fn leading(&self, group: GroupId) -> Option<LeadingReplica> {
         let role = RoleChange { role: self.role, term: self.term, leader: None };
         LeadingReplica::new(group, role, self.applier.replica()?.applied_point())
+    }
+
+    pub(crate) fn is_replaying(&self) -> bool {
+        self.applier.replica().is_some_and(|replica| replica.applied().index < self.replay_end)
     }
 
     pub(crate) fn is_leader(&self) -> bool {

@@ -8,7 +8,7 @@ use crate::{
     events::Event,
     machine::{PluginVersions, SimulatedPlugin, find_by_digest},
     planted::Bug,
-    ranges::LiveHost,
+    ranges::{LiveHost, PLUGIN_FLAW},
 };
 use quorate_catalog::{CatalogPlugin, Group, catalog_digest, catalog_group};
 use quorate_consensus::{RaftState, Role};
@@ -16,6 +16,7 @@ use quorate_node::{
     ObserverDriver,
     applying::{Applier, ReplicaLocation},
     opening::{OpenedReplica, ReplicaOpenError, ReplicaSpec, open},
+    quotas::Limiter,
 };
 use quorate_replica::{
     ReplicaFault,
@@ -75,6 +76,8 @@ impl Simulation {
         let forced_execution =
             (self.settings.bug == Some(Bug::ExecutionFromCatalog)).then_some(group.execution);
         let has_ranges = self.has_ranges();
+        // After a refused slice, the placement driver would wait for longer than a run lasts.
+        let counter_flaw = (!self.has_quotas()).then_some(PLUGIN_FLAW);
         let Some(running) = self.running(id) else { return Ok(()) };
         let mut versions = PluginVersions::new(
             running.compiled.clone(),
@@ -83,6 +86,7 @@ impl Simulation {
             forced_execution,
         );
         versions.uses_counter_plugin = has_ranges;
+        versions.counter_flaw = counter_flaw;
         let Some(plugin) = versions.plugin_for(code) else { return Ok(()) };
         let spec = ReplicaSpec {
             info: group.info(),
@@ -128,11 +132,17 @@ impl Simulation {
             if kind == MachineKind::Store { pairs_fingerprint(&state.pairs()) } else { None };
         let observer = ObserverDriver::new(replica.observer());
         let location = ReplicaLocation { group, replica: replica_id, node: id };
+        let meter =
+            self.running(id).filter(|_| !group.is_catalog()).map(|running| running.quotas.meter.clone());
+        let limiter = Arc::new(Limiter::new(meter.unwrap_or_default(), kind));
         let local = LocalReplica {
             replica_id,
             kind,
             plugin,
-            applier: Applier::new(location, self.plan.apply_policy(), replica, Arc::default()),
+            applier: Applier::new(location, self.plan.apply_policy(), replica, limiter.clone()),
+            limiter,
+            key_sample: Default::default(),
+            replay_end: self.checks.applied_up_to(group),
             observer,
             feed: Default::default(),
             apply_queue: VecDeque::from([

@@ -47,7 +47,8 @@ impl LocalReplica {
 }
 
 impl Simulation {
-    /// Checks that a replica's store has exactly the events and keys that its applied point describes.
+    /// Checks that a replica's store has exactly the events and keys that its applied point describes, and the size
+    /// that it has counted.
     pub(super) fn check_host_pairs(&mut self, id: NodeId, group: GroupId) {
         let Some(local) = self.local_replica(id, group).filter(|local| local.kind == MachineKind::Store)
         else {
@@ -61,6 +62,7 @@ impl Simulation {
             let description = format!("node {id}, group {group}, entry {index}: {fault}");
             self.checks.violate(Invariant::PairsMatchSummary, description);
         }
+        self.check_stored_size(id, group);
     }
 
     /// Occasionally checks the host's pairs after an entry, and counts what the entry did with the tables on disk.

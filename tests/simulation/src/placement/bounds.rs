@@ -87,7 +87,9 @@ fn check_decision_limits(
             }
         }
         PlacementAction::Split { .. } | PlacementAction::Merge { .. } => {
-            return Err("the group is not sharded".into());
+            if catalog.group(group).and_then(|group| catalog.sharded_of(group)).is_none() {
+                return Err("the group is not sharded".into());
+            }
         }
     }
     Ok(())
@@ -100,6 +102,7 @@ impl Simulation {
         let mut moves = moves_in_flight(&catalog);
         for decision in decisions {
             self.placement.decisions.last = Some((self.now, decision.clone()));
+            self.check_resharding_decision(&catalog, decision);
             let result = check_decision_limits(&catalog, wall_ms, &mut moves, decision);
             if let Err(reason) = result.and_then(|()| self.check_disk(id, &catalog, &moves, decision)) {
                 self.checks.violate(

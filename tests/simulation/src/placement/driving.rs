@@ -47,17 +47,15 @@ pub(crate) enum DriverEvent {
 impl Simulation {
     /// Starts, runs or stops a node's driver, according to its role in the catalog.
     pub(crate) fn run_driver(&mut self, id: NodeId) {
-        if self.settings.scenario != Scenario::Placement {
+        if self.settings.scenario != Scenario::Placement && !self.has_quotas() {
             return;
         }
         let (now, monotonic) = (self.now, self.clocks(id).monotonic);
         let Some(running) = self.running(id) else { return };
         let catalog_replica = running.replicas.get(&GroupId::CATALOG);
         let term = catalog_replica
-            .filter(|catalog_replica| {
-                catalog_replica.is_leader() && catalog_replica.applied().term == catalog_replica.term
-            })
-            .map(|catalog_replica| catalog_replica.term);
+            .and_then(|local| local.leading(GroupId::CATALOG))
+            .map(|leader| leader.applied.term);
         if running.driver.as_ref().map(|local| local.term) != term {
             running.driver = term.map(|term| LocalDriver {
                 driver: Driver::new(id, POLICY, monotonic),

@@ -88,7 +88,7 @@ impl Simulation {
     }
 
     /// Returns whether the catalog has the profile's settings, and requests them if not.
-    pub(super) fn configure_placement(&mut self, catalog: &CatalogState) -> bool {
+    pub(crate) fn configure_placement(&mut self, catalog: &CatalogState) -> bool {
         let settings = self.placement.profile.settings;
         if catalog.level() >= Level::PLACEMENT && catalog.placement_settings() != settings {
             self.set_placement(settings);
@@ -122,7 +122,7 @@ impl Simulation {
         }
     }
 
-    pub(super) fn stall_driver(&mut self, duration: Duration) {
+    pub(crate) fn stall_driver(&mut self, duration: Duration) {
         let until = self.now + duration;
         if let Some(local) = self.leader_of(GroupId::CATALOG).and_then(|id| self.driver(id)) {
             local.stalled_until = until;

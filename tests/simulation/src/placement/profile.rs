@@ -23,7 +23,7 @@ const FLUCTUATION_PERCENT: u64 = 6;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Profile {
     seed: u64,
-    pub(super) settings: PlacementSettings,
+    pub(crate) settings: PlacementSettings,
     /// The number of zones; 0 if the nodes have no configured labels.
     zones: u64,
     /// Whether nodes die permanently. Otherwise, replicas break and an operator changes members.

@@ -1,11 +1,30 @@
 //! Builds a node's report in response to the placement driver's survey.
 
 use super::profile::DISK_BYTES;
-use crate::{cluster::Simulation, disk::lock};
+use crate::{cluster::Simulation, disk::lock, node::LocalReplica};
 use quorate_consensus::{Input, Request};
-use quorate_node::placement::{GroupSample, priorities};
+use quorate_node::placement::{GroupSample, priorities, range_report};
 use quorate_types::{DirectoryId, GroupId, LeaderTransfer, NodeId, NodeReport, NodeVitals, Survey};
 use std::time::Duration;
+
+impl LocalReplica {
+    /// Returns a sample with the replica's real size. Simulated calls take no CPU time.
+    fn measured_sample(&self, group: GroupId) -> GroupSample {
+        let (replica, size) = (self.replica(), self.replica().stored_size());
+        let crowded_until_ms = self.applied().tables.keys.crowded_until_ms(replica.limits());
+        GroupSample {
+            group,
+            term: self.term,
+            range: self.leading(group).and_then(|leader| {
+                range_report(&leader, size, &self.key_sample, replica.plugin().reshards(), crowded_until_ms)
+            }),
+            bytes: size.for_display().total_bytes(),
+            command_time: Duration::ZERO,
+            query_time: Duration::ZERO,
+            priorities: priorities(&self.applied().configuration),
+        }
+    }
+}
 
 impl Simulation {
     /// Builds the node's report, and starts the leadership transfers that the survey requests. Returns `None`
@@ -57,6 +76,9 @@ impl Simulation {
         let cpu_time = |load: u64| uptime.mul_f64(Duration::from_micros(load).as_secs_f64());
         let replicas = self.nodes[&id].running.iter().flat_map(|running| &running.replicas);
         let led = replicas.filter(|(group, local)| !group.is_catalog() && local.is_leader());
+        if self.has_quotas() {
+            return led.map(|(&group, local)| local.measured_sample(group)).collect();
+        }
         led.map(|(&group, local)| GroupSample {
             group,
             term: local.term,

@@ -313,6 +313,20 @@ bugs! {
     KeyWithoutUser = "key-without-user";
     /// A live query is authorized only when it opens.
     CheckOnlyAtOpen = "check-only-at-open";
+    /// A leader acts on its state while it still replays the entries of earlier terms.
+    ActDuringReplay = "act-during-replay";
+    /// A leader starts calls without confirming that it still leads.
+    CallWithoutQuorum = "call-without-quorum";
+    /// A drop of messages does not wait for the slice in flight.
+    DropMissesSlice = "drop-misses-slice";
+    /// A JWT is refused without first catching up with the catalog.
+    RefuseJwtWhileLagging = "refuse-jwt-while-lagging";
+    /// Timers fire although their tenant has exhausted a rate limit.
+    TimersIgnoreRateLimit = "timers-ignore-rate-limit";
+    /// The count of stored bytes omits what timers store.
+    TimerGrowthUncounted = "timer-growth-uncounted";
+    /// The deletion of a consumer visits each range once, and so misses the copy in a slice.
+    DeleteConsumerOnce = "delete-consumer-once";
 }
 
 impl Bug {
@@ -340,7 +354,8 @@ impl Bug {
             | Self::RedirectNotStored
             | Self::DeleteRangeWithSessions
             | Self::AdoptWithoutAdvancingTime
-            | Self::MergeEventsOutOfOrder => Scenario::Ranges,
+            | Self::MergeEventsOutOfOrder
+            | Self::DeleteConsumerOnce => Scenario::Ranges,
             Self::SliceWithoutFloors
             | Self::SliceWithoutRecords
             | Self::SliceWithoutOutbox
@@ -354,13 +369,18 @@ impl Bug {
             | Self::CutIgnoresFloors
             | Self::ForkDelivers
             | Self::WaitForOutboxSpace
-            | Self::BudgetBlocksOldest => Scenario::Messages,
+            | Self::BudgetBlocksOldest
+            | Self::ActDuringReplay
+            | Self::CallWithoutQuorum
+            | Self::DropMissesSlice => Scenario::Messages,
             Self::ForgetEmptyInterval
             | Self::MissChangeDuringRerun
             | Self::LiveStaysAfterSplit
             | Self::ShareAnswer
             | Self::KeyWithoutUser
-            | Self::CheckOnlyAtOpen => Scenario::Live,
+            | Self::CheckOnlyAtOpen
+            | Self::RefuseJwtWhileLagging => Scenario::Live,
+            Self::TimersIgnoreRateLimit | Self::TimerGrowthUncounted => Scenario::Quotas,
             _ => Scenario::General,
         }
     }
@@ -415,6 +435,13 @@ impl Bug {
             Self::LiveStaysAfterSplit => Some(PlantedBug::LiveStaysAfterSplit),
             Self::NewLeaderWithoutCourier => Some(PlantedBug::NewLeaderWithoutCourier),
             Self::ShareAnswer => Some(PlantedBug::ShareAnswer),
+            Self::ActDuringReplay => Some(PlantedBug::ActDuringReplay),
+            Self::CallWithoutQuorum => Some(PlantedBug::CallWithoutQuorum),
+            Self::DropMissesSlice => Some(PlantedBug::DropMissesSlice),
+            Self::RefuseJwtWhileLagging => Some(PlantedBug::RefuseJwtWhileLagging),
+            Self::TimersIgnoreRateLimit => Some(PlantedBug::TimersIgnoreRateLimit),
+            Self::TimerGrowthUncounted => Some(PlantedBug::TimerGrowthUncounted),
+            Self::DeleteConsumerOnce => Some(PlantedBug::DeleteConsumerOnce),
             _ => None,
         }
     }

@@ -1,7 +1,7 @@
 //! Delivers calls to replicas over a network that drops and delays them, and that duplicates proposals much
 //! later.
 
-use super::{messages::MessageEvent, resharding::Leader, route};
+use super::{live::CatalogRead, messages::MessageEvent, resharding::Leader, route};
 use crate::{
     Bug,
     cluster::Simulation,
@@ -55,6 +55,12 @@ pub(crate) enum CallOrigin {
     Resharder(Leader),
     /// The first half of a resharder's refresh of its catalog: a read barrier on the catalog group.
     CatalogBarrier(Leader),
+    /// The read barrier that a courier began at this virtual time.
+    Courier(Leader, Duration),
+    /// A step of a bank's hold, release or drop, at this range.
+    OutboxChange(&'static str, GroupId),
+    Consumer(usize),
+    Authorizer(CatalogRead),
 }
 
 #[derive(Clone, Debug)]
@@ -102,6 +108,16 @@ impl Simulation {
                 self.handle_resharder_reply(leader, reply);
             }
             RangeEvent::Return(CallOrigin::Subscriber(id), reply) => self.handle_live_barrier(id, &reply),
+            RangeEvent::Return(CallOrigin::Courier(leader, started), reply) => {
+                self.complete_courier_barrier(leader, started, &reply);
+            }
+            RangeEvent::Return(CallOrigin::OutboxChange(bank, range), reply) => {
+                self.handle_outbox_reply(bank, range, &reply);
+            }
+            RangeEvent::Return(CallOrigin::Consumer(index), reply) => {
+                self.ranges.consumers[index].handle_reply(&reply);
+            }
+            RangeEvent::Return(CallOrigin::Authorizer(read), reply) => self.finish_catalog_read(read, &reply),
             RangeEvent::PollLive(node, group) => self.poll_live(node, group),
             RangeEvent::Expire(request) => self.end_range_call(request, Reply::Failed),
             RangeEvent::LoseMajority(group) => self.lose_majority(group),
@@ -118,7 +134,10 @@ impl Simulation {
         payload: Payload,
     ) {
         let is_proposal = matches!(payload, Payload::Command(_) | Payload::Order(_));
+        // These changes have no protection against a copy that arrives after the opposite change.
+        let is_reversible = matches!(origin, CallOrigin::OutboxChange(..) | CallOrigin::Consumer(_));
         if is_proposal
+            && !is_reversible
             && self.faults.is_enabled(FaultKind::Duplicate)
             && self.ranges.random.chance(DUPLICATED_PER_MILLE)
         {
@@ -146,10 +165,17 @@ impl Simulation {
 
     fn receive_call(&mut self, mut call: Call) {
         let early_reply = self.apply_bug_to_call(&mut call);
-        let (request, Call { node, group, payload, .. }) = (self.register_request(call.node), call.clone());
+        let (request, Call { origin, node, group, payload }) =
+            (self.register_request(call.node), call.clone());
         self.ranges.calls.insert(request, call);
         if let Some(reply) = early_reply {
             return self.end_range_call(request, reply);
+        }
+        if let (Some(CallOrigin::Client(client)), Payload::Command(command)) = (origin, &payload)
+            && command.is_from_user()
+            && self.admit_user_command(node, client, request, command).is_none()
+        {
+            return self.end_range_call(request, Reply::Failed);
         }
         let input = match payload {
             Payload::Command(command) => Input::command(group, request, command),
@@ -164,6 +190,8 @@ impl Simulation {
     /// Sends `reply` to the caller, if `request` is a call of this scenario that is still in flight.
     pub(crate) fn end_range_call(&mut self, request: RequestId, reply: Reply) {
         self.record_receipt(request, &reply);
+        self.ranges.quotas.writes.remove(&request);
+        self.finish_user_command(request, &reply);
         if let Some(origin) = self.ranges.calls.remove(&request).and_then(|call| call.origin) {
             self.transmit(origin, RangeEvent::Return(origin, reply));
         }

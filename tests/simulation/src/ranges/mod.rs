@@ -7,16 +7,20 @@
 mod bugs;
 mod calls;
 mod clients;
+mod consumers;
 mod live;
 mod messages;
 mod model;
 mod operator;
+mod quotas;
 mod resharding;
 mod restore;
+mod stages;
 mod watcher;
 
 pub(crate) use calls::{RangeEvent, Reply};
-pub(crate) use live::LiveHost;
+pub(crate) use live::{LiveHost, NodeAccess};
+pub(crate) use quotas::NodeQuotas;
 
 use crate::{
     cluster::Simulation,
@@ -39,7 +43,7 @@ const TICK: Duration = Duration::from_millis(50);
 /// back.
 pub(crate) const PLUGIN_FLAW: Flaw = Flaw::AdoptFails(11);
 
-/// The state of the scenario. Of the other scenarios, only the messages and live scenarios use it.
+/// The state of the scenario. The messages, live and quotas scenarios extend it.
 pub(crate) struct Ranges {
     random: Random,
     /// The newest catalog that any node has applied.
@@ -49,12 +53,16 @@ pub(crate) struct Ranges {
     entries: Vec<restore::RecordedEntry>,
     calls: BTreeMap<RequestId, calls::Call>,
     resharders: BTreeMap<resharding::Leader, Resharder>,
+    /// The virtual time before which no resharder takes a step.
+    resharders_stalled_until: Duration,
     clients: [clients::Client; clients::CLIENTS],
     watcher: Option<watcher::Watcher>,
     /// The previous slice sent to each target, for the planted bugs that repeat a part of it.
     previous_slices: BTreeMap<GroupId, bytes::Bytes>,
     messages: messages::Messages,
     live: live::Live,
+    quotas: quotas::Quotas,
+    consumers: [consumers::Consumer; 2],
 }
 
 impl Ranges {
@@ -66,11 +74,14 @@ impl Ranges {
             entries: Vec::new(),
             calls: BTreeMap::new(),
             resharders: BTreeMap::new(),
+            resharders_stalled_until: Duration::ZERO,
             clients: Default::default(),
             watcher: None,
             previous_slices: BTreeMap::new(),
             messages: messages::Messages::default(),
             live: live::Live::default(),
+            quotas: quotas::Quotas::default(),
+            consumers: consumers::Consumer::pair(),
         }
     }
 
@@ -118,6 +129,9 @@ impl Simulation {
         if self.has_messages() {
             return self.tick_messages();
         }
+        if self.has_quotas() {
+            return self.tick_quotas();
+        }
         if self.has_live() {
             self.tick_live();
         }
@@ -128,6 +142,9 @@ impl Simulation {
         self.start_resharders();
         (0..clients::CLIENTS).for_each(|client| self.run_client(client, &sharded));
         self.run_range_watcher(&sharded);
+        if !self.has_live() {
+            self.run_consumers(&sharded);
+        }
     }
 
     /// Checks an entry when the first replica applies it.
@@ -144,11 +161,15 @@ impl Simulation {
         }
         let checked = if group.is_catalog() {
             self.ranges.catalog = self.node_catalog(id);
+            self.sign_in_with_new_issuer();
             self.ranges.model.follow_catalog(&self.ranges.catalog, &mut self.coverage)
         } else {
             let events = applied.result.commands.iter().flat_map(|call| &call.events);
             let keys = events.map(|event| event.topic.to_string()).collect();
             self.ranges.entries.push(restore::RecordedEntry { range: group, index: point.index, keys });
+            if self.has_quotas() {
+                self.check_growth(id, group, applied, point);
+            }
             self.maybe_lose_partner_majority(&applied.entry.body);
             self.ranges.model.apply(&self.ranges.catalog, group, applied, point, &mut self.coverage)
         };
@@ -185,6 +206,7 @@ impl Simulation {
             .or_else(|| clients.iter().find_map(clients::Client::describe_pending))
             .or_else(|| watcher.as_ref()?.describe_lag(model))
             .or_else(|| self.describe_lagging_subscriber())
+            .or_else(|| self.ranges.consumers.iter().find_map(|consumer| consumer.describe_lag(model)))
             .or_else(|| self.compare_counters(&sharded))
     }
 }

@@ -43,7 +43,8 @@ impl Simulation {
         let (node, state) = (leader.node, self.leading(leader)?);
         let (catalog, wall_ms) = (self.node_catalog(node), self.clocks(node).wall_ms);
         let slice_bytes = SLICE_BYTES[(mix(&[self.plan.seed, node.0]) % 3) as usize];
-        let move_rate = MoveRate { slice_bytes, time_percent: 80 };
+        let is_throttled = self.local_replica(node, leader.group)?.limiter.throttle().is_active();
+        let move_rate = MoveRate { slice_bytes, time_percent: if is_throttled { 100 } else { 80 } };
         Some(decide(self, &Facts::new(&catalog, &state, wall_ms, move_rate)))
     }
 
@@ -67,6 +68,10 @@ impl Simulation {
     }
 
     pub(super) fn step_resharder(&mut self, leader: Leader) {
+        if self.now < self.ranges.resharders_stalled_until {
+            return self
+                .push_range_event(self.ranges.resharders_stalled_until - self.now, RangeEvent::Step(leader));
+        }
         let now = self.clocks(leader.node).monotonic;
         let step = self.with_facts(leader, |this, facts| {
             this.ranges.resharders.entry(leader).or_default().next(now, facts)

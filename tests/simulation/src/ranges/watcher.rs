@@ -62,7 +62,7 @@ fn spec(start: WatchStart) -> WatchSpec {
 }
 
 impl Watcher {
-    fn open(start: WatchStart, set: &RangeSet) -> Option<Self> {
+    pub(super) fn open(start: WatchStart, set: &RangeSet) -> Option<Self> {
         let merge = Merge::open(&spec(start), set).ok()?;
         Some(Self {
             merge,
@@ -154,6 +154,22 @@ impl Watcher {
 }
 
 impl Simulation {
+    /// Lets some of a watch's feeds respond. Returns its messages, or `None` if it has ended.
+    pub(super) fn read_feeds(&mut self, watcher: &mut Watcher, set: &RangeSet) -> Option<Vec<WatchMessage>> {
+        let (period, ranges) = (self.now.as_secs() / STALL_SECONDS, &mut self.ranges);
+        let is_ready =
+            |group: GroupId| !(group.0 + period).is_multiple_of(3) && ranges.random.chance(READS_PER_MILLE);
+        let mut sources = Sources { model: &ranges.model, nodes: &self.nodes, disk_reads: 0 };
+        let messages = watcher.advance(&mut sources, set, is_ready);
+        self.coverage.range_disk_reads += sources.disk_reads;
+        if let Err(error) = &messages
+            && !matches!(error, StreamError::Refused(_))
+        {
+            self.checks.violate(Invariant::WatchedOnce, format!("a feed cannot be read: {error}"));
+        }
+        messages.ok()
+    }
+
     pub(super) fn run_range_watcher(&mut self, sharded: &ShardedGroup) {
         let (set, ranges) = (RangeSet::from(sharded), &mut self.ranges);
         let watcher = match ranges.watcher.take() {
@@ -162,20 +178,8 @@ impl Simulation {
             None => Watcher::open(WatchStart::Now, &set),
         };
         let Some(mut watcher) = watcher else { return };
-        let period = self.now.as_secs() / STALL_SECONDS;
-        let is_ready =
-            |group: GroupId| !(group.0 + period).is_multiple_of(3) && ranges.random.chance(READS_PER_MILLE);
-        let mut sources = Sources { model: &ranges.model, nodes: &self.nodes, disk_reads: 0 };
-        let messages = match watcher.advance(&mut sources, &set, is_ready) {
-            Ok(messages) => messages,
-            Err(StreamError::Refused(_)) => return,
-            Err(error) => {
-                return self
-                    .checks
-                    .violate(Invariant::WatchedOnce, format!("a feed cannot be read: {error}"));
-            }
-        };
-        self.coverage.range_disk_reads += sources.disk_reads;
+        let Some(messages) = self.read_feeds(&mut watcher, &set) else { return };
+        let ranges = &mut self.ranges;
         for message in messages {
             match message {
                 WatchMessage::Event { event, cursor, .. } => {

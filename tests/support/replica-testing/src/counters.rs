@@ -6,13 +6,16 @@
 //! | `arm MS …` | Like `add`, and replaces the key's deadline. A deadline increments the counter once more. |
 //! | `pad BYTES` | Like `add`, and sets the size of the key's state. |
 //! | `transfer …`, `credit …` | Send and receive messages. See the `bank` module. |
+//! | A command for a key `blob…` | Stores data. See the `blobs` module. |
 //! | Any other command | Is rejected. |
 //! | A query | Returns the count, or without a key the bounds that the plugin sees. |
 //! | The query `personal …` | Returns `COUNT for NAME`, with the caller's name. |
+//! | The query `personal costly …` | Like `personal`, and reports a lot of fuel. |
 //!
 //! A request without a route can name its key by ending with `@KEY`.
 
 mod bank;
+mod blobs;
 
 use bytes::{Buf, BufMut, Bytes};
 use quorate_replica::{
@@ -30,6 +33,8 @@ use std::{
 
 /// The only timer, which is set to the earliest deadline.
 const TIMER: u64 = 0;
+/// Enough for two queries to exhaust an end user's budget.
+const COSTLY_QUERY_FUEL: u64 = 800_000_000;
 
 /// A way in which [`CounterPlugin`] violates the resharding contract, always after it has changed its state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -238,6 +243,10 @@ impl Instance for Counters {
         let (key_position, command) =
             (self.take_position(command).unwrap_or_default(), String::from_utf8_lossy(command));
         self.run_mutation(store, |state, range| {
+            if blobs::is_blob(range, &key_position) {
+                return Ok(blobs::apply(state, range, position.time_ms, key_position, &command)
+                    .unwrap_or_else(rejection));
+            }
             if let Some(call) = bank::apply(state, range, position, &key_position, &command) {
                 return Ok(call);
             }
@@ -259,8 +268,12 @@ impl Instance for Counters {
             let counters =
                 pairs(state).into_iter().map(|(key_position, value)| (key_position, Counter::decode(value)));
             let due = counters.filter(|(_, counter)| (1..=position.time_ms).contains(&counter.deadline_ms));
-            let events = due.map(|(key_position, counter)| {
-                Counter { deadline_ms: 0, ..counter }.increment(state, range, key_position)
+            let events = due.filter_map(|(key_position, counter)| {
+                if blobs::is_blob(range, &key_position) {
+                    blobs::fired(state, position.time_ms, key_position, counter);
+                    return None;
+                }
+                Some(Counter { deadline_ms: 0, ..counter }.increment(state, range, key_position))
             });
             Ok(reply(Bytes::new(), events.collect()))
         })
@@ -336,7 +349,8 @@ impl Instance for Counters {
         let caller = self.caller.take().filter(|_| request.starts_with(b"personal"));
         let text =
             caller.map_or_else(|| count.to_string(), |caller| format!("{count} for {}", caller.name()));
-        Ok(reply(text.into(), Vec::new()))
+        let fuel = if request.starts_with(b"personal costly") { COSTLY_QUERY_FUEL } else { 0 };
+        Ok(Call { fuel, ..reply(text.into(), Vec::new()) })
     }
 
     fn save(

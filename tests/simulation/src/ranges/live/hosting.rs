@@ -9,7 +9,7 @@ use crate::{
 use quorate_node::{
     QueryOutcome,
     live::{Batch, BatchReport, LiveId, LiveQueries, LiveRequest, LiveStep},
-    quotas::Lane,
+    quotas::{Lane, UserRequest},
 };
 use quorate_replica::ports::Outcome;
 use quorate_types::{GroupId, NodeId};
@@ -40,11 +40,13 @@ pub(crate) struct LiveHost {
 struct Stream {
     request: LiveRequest,
     last_outcome: Option<Outcome>,
+    /// Keeps the user's budget alive, to which the runs are charged.
+    _budget: UserRequest,
 }
 
 impl LiveHost {
-    pub(super) fn accept(&mut self, id: LiveId, request: LiveRequest) {
-        self.streams.insert(id, Stream { request, last_outcome: None });
+    pub(super) fn accept(&mut self, id: LiveId, request: LiveRequest, budget: UserRequest) {
+        self.streams.insert(id, Stream { request, last_outcome: None, _budget: budget });
     }
 
     /// Starts an accepted stream's query, unless the stream has ended.
@@ -109,7 +111,7 @@ impl Simulation {
         let (mut report, clocks) = (BatchReport::default(), self.clocks(node));
         report.cpu_time = Duration::from_millis(self.ranges.random.below(CPU_MS_MAX));
         while let Some(local) = self.local_replica(node, group) {
-            let result = batch.run_next(clocks.monotonic, &mut local.observer, &mut report);
+            let result = batch.run_next(|| clocks.monotonic, &mut local.observer, &mut report);
             let has_run = matches!(result, Ok(Some(_)));
             if let Err(fault) = result {
                 local.live.close_all();
@@ -140,7 +142,7 @@ impl Simulation {
         let reruns = local.live.queries.take_rerun_count();
         self.coverage.live_reruns += reruns;
         self.coverage.live_batches_overtaken += u64::from(is_overtaken);
-        answers.iter().for_each(|answer| self.receive_live_answer(answer));
+        answers.iter().for_each(|answer| self.receive_live_answer(answer, lane));
     }
 
     /// Checks an idle replica's answers. A check only after healing would miss most bugs, because the next change
@@ -157,7 +159,7 @@ impl Simulation {
         local.live.checked_index = index;
         let Ok(point) = local.replica().read_point() else { return };
         let mut compared = 0;
-        for Stream { request, last_outcome } in local.live.streams.values() {
+        for Stream { request, last_outcome, .. } in local.live.streams.values() {
             let Some(last) = last_outcome else { continue };
             match local.observer.query(
                 &point,

@@ -4,18 +4,23 @@
 //! and replaces their issuer. Whenever a replica has no rerun pending, its last answers must equal fresh queries, and
 //! once the faults end, they must equal the model.
 
+mod budgets;
+mod freshness;
 mod hosting;
 mod subscribers;
 mod users;
 
+pub(crate) use freshness::{CatalogRead, NodeAccess};
 pub(crate) use hosting::LiveHost;
 pub(super) use users::attributed;
 
 use super::{KEYS, clients::CLIENTS, key};
 use crate::{Scenario, cluster::Simulation};
 use bytes::Bytes;
+use quorate_consensus::RequestId;
+use quorate_node::quotas::UserRequest;
 use quorate_types::Caller;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 const SUBSCRIBERS: usize = 6;
 /// The number of keys that clients use at a time.
@@ -31,6 +36,10 @@ pub(super) struct Live {
     commands: [BTreeMap<String, u64>; CLIENTS],
     /// The first user who sent each command, for [`crate::Bug::KeyWithoutUser`].
     first_senders: BTreeMap<Bytes, Caller>,
+    /// A login for each issuer so far, and the virtual time at which that issuer was removed.
+    issuers: Vec<(users::Login, Option<Duration>)>,
+    /// The commands in flight that count against their users' budgets.
+    requests: BTreeMap<RequestId, UserRequest>,
 }
 
 impl Simulation {
@@ -40,6 +49,7 @@ impl Simulation {
 
     pub(super) fn tick_live(&mut self) {
         self.run_issuer_action();
+        self.plan.node_ids().for_each(|node| self.refresh_permissions(node));
         let Some(sharded) = self.ranges.sharded() else { return };
         (0..SUBSCRIBERS).for_each(|index| self.run_subscriber(index, &sharded));
     }

@@ -1,6 +1,6 @@
 //! Simulates end users who each follow one key, and reconnect to any replica when their stream ends.
 
-use super::users::Login;
+use super::{budgets::COSTLY_USER, users::Login};
 use crate::{
     Bug,
     checks::Invariant,
@@ -11,7 +11,10 @@ use crate::{
     },
 };
 use quorate_catalog::ShardedGroup;
-use quorate_node::live::{LiveAnswer, LiveId, LiveRequest};
+use quorate_node::{
+    live::{LiveAnswer, LiveId, LiveRequest},
+    quotas::Lane,
+};
 use quorate_replica::ports::Outcome;
 use quorate_types::{GroupId, NodeId};
 use std::time::Duration;
@@ -58,7 +61,10 @@ impl Simulation {
         if self.settings.bug != Some(Bug::CheckOnlyAtOpen) && !login.is_allowed(&catalog, sharded) {
             self.coverage.live_streams_revoked += 1;
             self.disconnect_subscriber(index);
-        } else if !login.has_issuer(&catalog) {
+        } else if !self.has_valid_permissions(node) {
+            self.coverage.live_streams_outdated += 1;
+            self.disconnect_subscriber(index);
+        } else if !login.has_issuer(&catalog) || self.is_revocation_overdue(node, &login) {
             self.checks.violate(Invariant::RevokedStreamsEnd, format!("node {node} still serves {login:?}"));
         }
     }
@@ -66,15 +72,17 @@ impl Simulation {
     fn connect_subscriber(&mut self, index: usize, sharded: &ShardedGroup) -> Option<Connection> {
         let key = &self.ranges.live.subscribers[index].key;
         let (route, min_count) = (route(key), self.ranges.model.max_seen(key));
-        let payload = format!("personal @{key}").into();
+        let payload = format!("personal {}@{key}", if index == COSTLY_USER { "costly " } else { "" });
         let range = sharded.range_of(&sharded.partitioning.locate(&route)).group;
         let nodes = Vec::from_iter(self.replica_nodes(range));
-        let node = self.ranges.random.pick(&nodes)?;
+        let node = self.ranges.random.pick(&nodes).filter(|node| self.has_valid_permissions(*node))?;
         let catalog = self.node_catalog(node);
         let login = Login::new(&catalog, index).filter(|login| login.is_allowed(&catalog, sharded))?;
         let (id, caller) = (LiveId(self.next_request_id().0), Some(login.user.identity.clone()));
-        let request = LiveRequest { payload, route: Some(route), caller, needs_all_keys: false };
-        self.local_replica(node, range)?.live.accept(id, request);
+        let budget = self.open_user_request(node, &login, payload.len())?;
+        let request =
+            LiveRequest { payload: payload.into(), route: Some(route), caller, needs_all_keys: false };
+        self.local_replica(node, range)?.live.accept(id, request, budget);
         self.start_range_call(CallOrigin::Subscriber(id), Some(node), range, Payload::Barrier);
         Some(Connection { id, node, range, login, min_count, last_count: None })
     }
@@ -106,8 +114,9 @@ impl Simulation {
         self.poll_live(node, range);
     }
 
-    pub(super) fn receive_live_answer(&mut self, answer: &LiveAnswer) {
+    pub(super) fn receive_live_answer(&mut self, answer: &LiveAnswer, lane: Lane) {
         let (index, connection) = self.find_subscriber(answer.id).expect("an open stream has a subscriber");
+        self.check_lane(index, lane);
         let description = || format!("{connection:?} receives {answer:?}");
         let reply = match (&answer.outcome, answer.is_final) {
             (Outcome::Reply(reply), false) => String::from_utf8_lossy(reply),

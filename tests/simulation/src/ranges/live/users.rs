@@ -11,6 +11,7 @@ use quorate_types::{Caller, Level};
 use std::sync::Arc;
 
 const TENANT: &str = "acme";
+pub(super) const ISSUER_URL: &str = "https://id.example";
 /// The share of ticks at which the issuer is deleted or replaced.
 const REVOCATIONS_PER_MILLE: u64 = 10;
 
@@ -19,7 +20,7 @@ const REVOCATIONS_PER_MILLE: u64 = 10;
 pub(super) struct Login {
     pub(super) user: Arc<User>,
     /// Unique to one registration, so that the check does not rely on the catalog's issuer IDs.
-    audience: String,
+    pub(super) audience: String,
 }
 
 impl Login {
@@ -63,7 +64,7 @@ impl Simulation {
             AccessChange::DeleteIssuer { name }
         } else {
             let settings = IssuerSettings {
-                url: "https://id.example".to_owned(),
+                url: ISSUER_URL.to_owned(),
                 audience: format!("app-{}", self.next_request_id().0),
                 groups: vec![format!("{TENANT}/*")],
                 ..IssuerSettings::default()

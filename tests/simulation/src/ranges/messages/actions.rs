@@ -1,6 +1,6 @@
 //! Creates the unsharded banks, submits transfers, and obstructs delivery as an operator can.
 
-use super::{BANKS, MISSING_BANK, SHARDED_BANK, account_key, group_name};
+use super::{BANKS, ENDPOINT, MISSING_BANK, SHARDED_BANK, account_key, group_name};
 use crate::{
     cluster::Simulation,
     faults::FaultKind,
@@ -18,6 +18,8 @@ const TRANSFERS_PER_MILLE: u64 = 350;
 const BURST_TRANSFERS_MAX: u64 = 3;
 /// The number of accounts through which a transfer passes after the first.
 const HOPS_MAX: u64 = 3;
+/// The share of transfers that end at the endpoint.
+const PAYMENTS_PER_MILLE: u64 = 300;
 /// The size of an outbox at which clients wait, in bytes. It keeps runs fast.
 const BACKLOG_BYTES_MAX: u64 = 12 << 10;
 /// The share of ticks at which the operator removes the obstacles of a group.
@@ -28,6 +30,10 @@ const SHARDINGS_PER_MILLE: u64 = 50;
 impl Simulation {
     pub(in crate::ranges) fn tick_messages(&mut self) {
         self.start_resharders();
+        self.churn_gateways();
+        for bank in BANKS {
+            self.step_outbox_change(bank);
+        }
         for group in self.bank_groups() {
             if self.ranges.random.chance(UNBLOCKS_PER_MILLE) {
                 self.unblock_bank(group);
@@ -74,7 +80,8 @@ impl Simulation {
         let group = self.owner_of(bank, &key)?;
         self.newest_point(group).filter(|point| point.tables.messages.outbox.bytes() < BACKLOG_BYTES_MAX)?;
         let mut path = String::new();
-        for _ in 0..self.ranges.random.between(1, HOPS_MAX) {
+        let is_payment = self.ranges.random.chance(PAYMENTS_PER_MILLE);
+        for _ in u64::from(is_payment)..self.ranges.random.between(1, HOPS_MAX) {
             path += match self.ranges.random.below(100) {
                 0..8 => " reject",
                 8..12 if self.faults.is_enabled(FaultKind::Trap) => " trap",
@@ -87,6 +94,9 @@ impl Simulation {
             };
             path += &format!(" {bank}/{key}");
         }
+        if is_payment {
+            path += &format!(" {ENDPOINT}/");
+        }
         for _ in 0..self.ranges.random.between(1, BURST_TRANSFERS_MAX) {
             let command =
                 format!("transfer {} {}{path}", self.next_request_id().0, self.ranges.random.below(10));
@@ -98,15 +108,20 @@ impl Simulation {
     fn disturb_bank(&mut self) -> Option<()> {
         let groups = self.bank_groups();
         let group = self.ranges.random.pick(&groups)?;
-        let (name, may_pause) = (group_name(self.bank_of(group)?), self.faults.is_enabled(FaultKind::Pause));
+        let bank = self.bank_of(group)?;
+        let (name, may_pause) = (group_name(bank), self.faults.is_enabled(FaultKind::Pause));
         match self.ranges.random.below(1_000) {
-            0..10 if may_pause => self.change_outbox(group, MessageAction::Hold(true)),
+            0..10 if may_pause => self.change_outbox(bank, MessageAction::Hold(true)),
             10..18 if may_pause => {
                 self.change_catalog(Change::Access(AccessChange::PauseGroup { name, paused: true }));
             }
             18..28 => {
-                let destination = self.random_account()?.0;
-                self.change_outbox(group, MessageAction::Drop(destination.to_owned()));
+                let destination = if self.ranges.random.chance(PAYMENTS_PER_MILLE) {
+                    ENDPOINT
+                } else {
+                    self.random_account()?.0
+                };
+                self.change_outbox(bank, MessageAction::Drop(destination.to_owned()));
             }
             28..38 => self.set_group_full(group, true),
             38..58 if self.faults.is_enabled(FaultKind::Transfer) => self.move_leader(group, None),
@@ -115,6 +130,10 @@ impl Simulation {
                 let plugin = Some(reference(self.ranges.catalog.group(group)?.kind, version));
                 self.change_catalog(Change::UpgradeGroup { name, plugin });
             }
+            64..66 if self.faults.is_enabled(FaultKind::Crash) && !self.in_final_isolation => {
+                self.replica_nodes(group).into_iter().for_each(|node| self.crash_and_restart(node));
+            }
+
             _ => {}
         }
         Some(())
@@ -127,15 +146,14 @@ impl Simulation {
         {
             self.change_catalog(Change::Access(AccessChange::PauseGroup { name, paused: false }));
         }
-        if self.newest_point(group).is_some_and(|point| point.tables.messages.outbox.is_held()) {
-            self.change_outbox(group, MessageAction::Hold(false));
+        if self.newest_point(group).is_some_and(|point| point.tables.messages.outbox.is_held())
+            && let Some(bank) = self.bank_of(group)
+            && self.owners(bank).is_some_and(|owners| owners.ranges.contains(&group))
+        {
+            self.change_outbox(bank, MessageAction::Hold(false));
         }
         self.unfreeze(group);
         self.set_group_full(group, false);
-    }
-
-    pub(super) fn change_outbox(&mut self, group: GroupId, action: MessageAction) {
-        self.propose_to_bank(group, Command::message(action, None));
     }
 
     /// Proposes a command without waiting for its outcome, which the model takes from the log.

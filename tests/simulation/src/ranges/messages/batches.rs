@@ -10,8 +10,8 @@ use crate::{
         resharding::Leader,
     },
 };
-use quorate_consensus::{Input, RequestId};
-use quorate_node::courier::Response;
+use quorate_consensus::RequestId;
+use quorate_node::{courier::Response, requests::delivery_obstacle};
 use quorate_replica::{Command, EntryBody, Obstacle, Receipt, ports::AppliedPoint};
 use quorate_types::{GroupId, NodeId};
 use std::time::Duration;
@@ -101,19 +101,16 @@ impl Simulation {
         range: GroupId,
         commands: Vec<Command>,
     ) {
-        let catalog = self.node_catalog(node);
-        let is_paused = catalog.group(range).is_some_and(|group| catalog.is_paused(&group.name));
+        let obstacle = delivery_obstacle(&self.node_catalog(node), range, &commands);
         let mut receipts = vec![None; commands.len()];
         for (ordinal, command) in commands.into_iter().enumerate() {
             let is_throttled =
                 self.faults.is_enabled(FaultKind::Drop) && self.ranges.random.chance(THROTTLED_PER_MILLE);
-            if command.is_delivery() && (is_paused || is_throttled) {
-                let obstacle = if is_paused { Obstacle::Paused } else { Obstacle::Throttled };
-                receipts[ordinal] = Some(Receipt::Blocked(obstacle));
-            } else {
-                let request = self.register_request(node);
-                self.ranges.messages.proposals.insert(request, (id, ordinal));
-                self.notify_raft(node, [Input::command(range, request, command)]);
+            let obstacle =
+                obstacle.or(is_throttled.then_some(Obstacle::Throttled)).filter(|_| command.is_delivery());
+            match obstacle.map_or_else(|| self.propose_within_limits(node, range, command), Err) {
+                Ok(request) => _ = self.ranges.messages.proposals.insert(request, (id, ordinal)),
+                Err(obstacle) => receipts[ordinal] = Some(Receipt::Blocked(obstacle)),
             }
         }
         self.ranges.messages.submissions.insert(id, Submission { node, range, receipts });

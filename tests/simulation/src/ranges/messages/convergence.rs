@@ -1,13 +1,16 @@
 //! Checks that a healed cluster delivers all messages, comes to rest, and has lost no money.
 
-use super::{BANKS, MISSING_BANK, account_key, model::CheckResult};
-use crate::{checks::Invariant, cluster::Simulation, ranges::KEYS};
+use super::{BANKS, ENDPOINT, MISSING_BANK, account_key};
+use crate::{
+    checks::Invariant,
+    cluster::Simulation,
+    ranges::{KEYS, stages::CheckResult},
+};
 use quorate_replica::{MessageAction, ports::Outcome};
 use std::{collections::BTreeMap, time::Duration};
 
 /// The time within which each stage must end. It exceeds the time for which a courier retries its last floor.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Simulation {
     pub(crate) fn finish_messages(&mut self) {
@@ -22,14 +25,16 @@ impl Simulation {
         // A short run can end before all banks are created.
         let (existing, missing): (Vec<_>, Vec<_>) =
             BANKS.into_iter().chain([MISSING_BANK]).partition(|bank| self.owner_of(bank, "").is_some());
-        self.run_while(|this| existing.iter().find_map(|bank| this.describe_backlog(bank)))?;
+        self.run_while(|this| {
+            existing.iter().chain(&[ENDPOINT]).find_map(|bank| this.describe_backlog(bank))
+        })?;
         // The couriers that wait for a missing bank must not keep their groups awake.
         self.await_hibernation()?;
         self.run_while(|this| {
             let (bank, backlog) =
                 missing.iter().find_map(|&bank| Some((bank, this.describe_backlog(bank)?)))?;
-            for group in this.bank_groups() {
-                this.change_outbox(group, MessageAction::Drop(bank.to_owned()));
+            for sender in BANKS {
+                this.change_outbox(sender, MessageAction::Drop(bank.to_owned()));
             }
             Some(backlog)
         })?;
@@ -55,16 +60,8 @@ impl Simulation {
     }
 
     /// Runs the cluster for as long as `pending` describes remaining work.
-    fn run_while(&mut self, mut pending: impl FnMut(&mut Self) -> Option<String>) -> CheckResult {
-        let deadline = self.now + STAGE_TIMEOUT;
-        while let Some(work) = pending(self) {
-            if self.now > deadline || self.checks.violation().is_some() {
-                return Err((Invariant::OutboxesDrain, work));
-            }
-            let until = self.now + POLL_INTERVAL;
-            while self.now < until && self.run_next_event() {}
-        }
-        Ok(())
+    fn run_while(&mut self, pending: impl FnMut(&mut Self) -> Option<String>) -> CheckResult {
+        self.run_stage(Invariant::OutboxesDrain, STAGE_TIMEOUT, pending)
     }
 
     fn describe_backlog(&self, destination: &str) -> Option<String> {

@@ -2,9 +2,10 @@
 
 use super::{MessageEvent, batches::BatchId};
 use crate::{cluster::Simulation, faults::FaultKind, network::delay, ranges::resharding::Leader};
+use quorate_consensus::RequestId;
 use quorate_node::{
     LeadingReplica,
-    courier::{self, Batch, Courier, Facts, Response},
+    courier::{self, Batch, Call, Courier, Facts, Response},
 };
 use quorate_replica::{Obstacle, ports::AppliedPoint};
 use quorate_types::{GroupId, NodeId};
@@ -15,10 +16,15 @@ const STALE_POLLS_PER_MILLE: u64 = 900;
 
 #[derive(Debug, Default)]
 pub(super) struct RunningCourier {
-    courier: Courier,
+    pub(super) courier: Courier,
     /// The state at the last poll.
     applied: Option<LeadingReplica>,
+    /// The term in which the replica led at that poll.
+    term: u64,
     in_flight: BTreeMap<BatchId, Batch>,
+    pub(super) calls: BTreeMap<RequestId, Call>,
+    /// The virtual time at which the read barrier in flight began.
+    pub(super) barrier: Option<Duration>,
     /// The virtual time of the next poll.
     poll_at: Option<Duration>,
 }
@@ -30,6 +36,9 @@ impl Simulation {
         let Some(local) = self.local_replica(node, group) else { return };
         let Some(replica) = local.applier.replica() else { return };
         let (current, leading) = (replica.applied_point(), local.leading(group));
+        let is_replaying = local.is_leader() && local.is_replaying();
+        self.coverage.replays_while_leading +=
+            u64::from(is_replaying && !current.tables.messages.outbox.is_empty());
         let messages = &mut self.ranges.messages;
         let previous = messages
             .published
@@ -46,7 +55,7 @@ impl Simulation {
     }
 
     /// Schedules a poll of a running courier, unless an earlier one is scheduled.
-    fn wake_courier(&mut self, leader: Leader, after: Duration) {
+    pub(super) fn wake_courier(&mut self, leader: Leader, after: Duration) {
         let Some(running) = self.ranges.messages.couriers.get_mut(&leader) else { return };
         let after = after + delay(&mut self.ranges.random, self.faults.work_delay_us_max);
         if running.poll_at.is_none_or(|at| self.now + after < at) {
@@ -73,30 +82,36 @@ impl Simulation {
     /// Returns the state from which a courier decides, or `None` once it notices that its replica no longer leads.
     fn courier_point(&mut self, leader: Leader) -> Option<LeadingReplica> {
         let current = self.leading(leader);
+        let term = self.local_replica(leader.node, leader.group).map_or(0, |local| local.term);
         let may_lag = self.faults.is_enabled(FaultKind::Slow)
             && self.nodes[&leader.node].incarnation == leader.incarnation;
         let running = self.ranges.messages.couriers.get_mut(&leader)?;
         if current.is_some() || !may_lag || !self.ranges.random.chance(STALE_POLLS_PER_MILLE) {
-            running.applied = current;
+            (running.applied, running.term) = (current, term);
         }
         running.applied.clone()
     }
 
-    /// Sends a courier's batches. Returns the time until its next poll, or `None` if it stops.
+    /// Sends a courier's batches and calls. Returns the time until its next poll, or `None` if it stops.
     fn step_courier(&mut self, leader: Leader) -> Option<Duration> {
         let Leader { node, group, .. } = leader;
         let applied = self.courier_point(leader)?;
         let (catalog, now) = (self.node_catalog(node), self.clocks(node).monotonic);
         let facts = Facts::new(&catalog, &applied);
-        let courier = &mut self.ranges.messages.couriers.get_mut(&leader)?.courier;
-        let (batches, next_poll) = (courier.poll(now, &facts), courier.next_poll(now, &facts));
+        let running = self.ranges.messages.couriers.get_mut(&leader)?;
+        let (batches, term) = (running.courier.poll(now, &facts), running.term);
+        self.queue_endpoint_calls(leader, now, &facts);
+        let courier = &self.ranges.messages.couriers.get(&leader)?.courier;
+        let next_poll = courier.next_poll(now, &facts);
         for obstacle in courier.obstacles(&facts).into_values() {
+            self.coverage.couriers_without_gateway += u64::from(obstacle == Obstacle::NoGateway);
             self.coverage.couriers_held += u64::from(obstacle == Obstacle::Held);
             self.coverage.couriers_paused +=
                 u64::from(matches!(obstacle, Obstacle::Paused | Obstacle::SenderPaused));
         }
         self.coverage.couriers_finished += u64::from(next_poll.is_none());
         for batch in batches {
+            self.check_deliveries(node, &applied, term, &batch);
             self.coverage.batches_of_deposed_leaders += u64::from(self.leader_of(group) != Some(node));
             let id = BatchId { courier: leader, number: self.next_request_id().0 };
             self.send_batch(id, batch.range, batch.commands.clone());

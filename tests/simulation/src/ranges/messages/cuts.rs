@@ -4,13 +4,17 @@
 
 use super::{
     account_key,
-    model::{Bank, CheckResult, EntryId, require},
+    model::{Bank, EntryId},
 };
 use crate::{
     Bug,
     checks::Invariant,
     cluster::Simulation,
-    ranges::{KEYS, restore::LAG_ENTRIES_MAX},
+    ranges::{
+        KEYS,
+        restore::LAG_ENTRIES_MAX,
+        stages::{CheckResult, require},
+    },
 };
 use quorate_backup_plan::cut::{
     Cut,

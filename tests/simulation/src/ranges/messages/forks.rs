@@ -1,11 +1,12 @@
 //! Forks the message tables of random states of a run, and checks what the couriers of the forks submit.
 
-use super::{
-    SHARDED_BANK,
-    model::{CheckResult, require},
-    standalone::StandaloneBank,
+use super::{SHARDED_BANK, standalone::StandaloneBank};
+use crate::{
+    Bug,
+    checks::Invariant,
+    cluster::Simulation,
+    ranges::stages::{CheckResult, require},
 };
-use crate::{Bug, checks::Invariant, cluster::Simulation};
 use quorate_catalog::CatalogState;
 use quorate_node::courier::Response;
 use quorate_replica::{Command, MessageAction, OutcomeKind, Receipt};

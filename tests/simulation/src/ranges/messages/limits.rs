@@ -3,16 +3,16 @@
 //! The cluster compares its replicas' tables after every entry, which is too slow at these sizes. Two standalone banks
 //! take its place. Their responses are lost, and their couriers restart.
 
-use super::{
-    model::{CheckResult, Model, require},
-    standalone::StandaloneBank,
-};
+use super::{model::Model, standalone::StandaloneBank};
 use crate::{
     Bug, Coverage,
     checks::Invariant,
     cluster::Simulation,
     random::Random,
-    ranges::{key, route},
+    ranges::{
+        key, route,
+        stages::{CheckResult, require},
+    },
 };
 use bytes::Bytes;
 use quorate_catalog::CatalogState;

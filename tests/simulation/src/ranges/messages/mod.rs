@@ -4,6 +4,9 @@
 //! accounts, in cycles and within one bank. Batches are lost, partly refused, and repeated seconds later, while an
 //! operator pauses banks, and holds and drops messages. Once the cluster has healed, its history is restored to joint
 //! cuts and forked, and two standalone banks reach the size limits.
+//!
+//! Some transfers end as payments at an endpoint. Its gateways come and go, while leaders are suspended, and whole
+//! banks restart and replay their logs slowly.
 
 mod actions;
 mod batches;
@@ -11,25 +14,37 @@ mod bugs;
 mod convergence;
 mod couriers;
 mod cuts;
+mod endpoints;
 mod forks;
 mod limits;
 mod model;
+mod outbox_changes;
+mod sending;
 mod standalone;
 
 use super::{calls::RangeEvent, key, resharding::Leader};
 use crate::{Scenario, cluster::Simulation};
 use batches::{BatchId, Submission};
 use quorate_consensus::RequestId;
-use quorate_node::{applying::AppliedEntry, courier::Response};
+use quorate_node::{
+    applying::AppliedEntry,
+    courier::{CallResult, Response},
+};
 use quorate_replica::{Command, EntryBody, ports::AppliedPoint};
 use quorate_types::{GroupId, GroupName, NodeId};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 /// The name of the bank that is split and merged.
 pub(super) const SHARDED_BANK: &str = "sharded";
 const BANKS: [&str; 3] = [SHARDED_BANK, "memory", "store"];
 /// A name that no group has. Messages to it wait until they are dropped.
 const MISSING_BANK: &str = "missing";
+/// The destination of payments, which take money out of the banks.
+const ENDPOINT: &str = "endpoint:pay";
 
 /// The state of the scenario. Other scenarios leave it unused.
 #[derive(Default)]
@@ -37,6 +52,12 @@ pub(super) struct Messages {
     model: model::Model,
     /// The entries of all banks, in the order in which they were first applied.
     entries: Vec<(model::Bank, model::EntryId)>,
+    /// The virtual time at which each of those entries was first applied.
+    applied_at: BTreeMap<model::EntryId, Duration>,
+    nodes_without_gateway: BTreeSet<NodeId>,
+    changes: BTreeMap<model::Bank, outbox_changes::RunningChange>,
+    /// Whether each bank is held, unless its last hold or release is incomplete.
+    holds: BTreeMap<model::Bank, bool>,
     couriers: BTreeMap<Leader, couriers::RunningCourier>,
     /// The last status that each replica has published.
     published: BTreeMap<Leader, Arc<AppliedPoint>>,
@@ -51,11 +72,19 @@ pub(crate) enum MessageEvent {
     /// A courier's timer fires, unless it was set to another time since.
     Poll(Leader),
     /// A batch reaches a node.
-    Arrive { id: BatchId, node: NodeId, range: GroupId, commands: Vec<Command> },
+    Arrive {
+        id: BatchId,
+        node: NodeId,
+        range: GroupId,
+        commands: Vec<Command>,
+    },
     /// A late copy of a batch reaches a range of the same bank.
     Duplicate(GroupId, Vec<Command>),
     /// A response reaches its courier, or the batch times out.
     Return(BatchId, Response),
+    /// A gateway is ready for a courier's call.
+    StartCall(Leader, RequestId),
+    EndCall(Leader, RequestId, CallResult),
 }
 
 pub(super) fn group_name(name: &str) -> GroupName {
@@ -84,7 +113,7 @@ impl Simulation {
     }
 
     /// Returns the group that owns an account according to the catalog.
-    fn owner_of(&self, bank: &str, key: &str) -> Option<GroupId> {
+    pub(super) fn owner_of(&self, bank: &str, key: &str) -> Option<GroupId> {
         let (catalog, name) = (&self.ranges.catalog, group_name(bank));
         match catalog.sharded_named(&name) {
             Some(sharded) => Some(sharded.range_of(&sharded.partitioning.locate_key(key.as_bytes())).group),
@@ -103,6 +132,8 @@ impl Simulation {
 
     pub(super) fn handle_message_event(&mut self, event: MessageEvent) {
         match event {
+            MessageEvent::StartCall(leader, id) => self.start_endpoint_call(leader, id),
+            MessageEvent::EndCall(leader, id, result) => self.end_endpoint_call(leader, id, result),
             MessageEvent::Poll(leader) => self.poll_courier(leader),
             MessageEvent::Arrive { id, node, range, commands } => {
                 self.receive_batch(id, node, range, commands);
@@ -122,7 +153,10 @@ impl Simulation {
             self.coverage.outboxes_moved += u64::from(after.outbox.bytes() > before.outbox.bytes());
             self.coverage.records_moved += u64::from(after.received_count() > before.received_count());
             self.repeat_moved_deliveries(&applied.entry.body, point);
+            self.drop_moving_messages(bank, group, point);
         }
+        self.check_hold(bank, group, point);
+        self.ranges.messages.applied_at.insert((group, point.index), self.now);
         self.ranges.messages.entries.push((bank, (group, point.index)));
         let EntryBody::Commands { commands, .. } = &applied.entry.body else { return };
         let calls = &applied.result.commands;

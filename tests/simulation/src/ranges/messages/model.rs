@@ -1,16 +1,23 @@
 //! Follows every message and balance through the entries of all banks, in the order in which they are first applied.
 //! The model sees only commands and the results of calls, and knows nothing of numbers, records or floors.
 
-use crate::{Coverage, checks::Invariant};
+use super::ENDPOINT;
+use crate::{
+    Coverage,
+    checks::Invariant,
+    ranges::stages::{CheckResult, require},
+};
 use bytes::Bytes;
 use quorate_replica::{
-    Command, MessageAction, MessageAnswer, Obstacle, OutcomeKind, Receipt,
+    Command, MessageAction, MessageAnswer, MessageOutcome, Obstacle, OutcomeKind, Receipt,
     ports::{AppliedPoint, Call, Outcome, SentMessage},
 };
 use quorate_types::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) type CheckResult<T = ()> = Result<T, (Invariant, String)>;
+/// The endpoint declines payments above this amount.
+const PAYMENT_MAX: i64 = 7;
+
 pub(super) type Bank = &'static str;
 /// A range or an unsharded group, and an index of its log.
 pub(super) type EntryId = (GroupId, u64);
@@ -39,6 +46,10 @@ impl Message {
             == (other.sender, &other_sent.origin, &other_sent.destination, &other_sent.key)
     }
 
+    fn is_paid_out(&self) -> bool {
+        self.sent.destination == ENDPOINT && matches!(self.outcome, Some((OutcomeKind::Reply, _)))
+    }
+
     /// Whether the amount never arrived, and a drop kept the sender from learning that.
     fn is_written_off(&self) -> bool {
         let is_applied = matches!(self.outcome, Some((OutcomeKind::Reply, _)));
@@ -57,10 +68,8 @@ pub(super) struct Model {
     changes: BTreeMap<Account, Vec<EntryId>>,
     /// The banks that have lost committed entries in a recovery.
     exempt: BTreeSet<Bank>,
-}
-
-pub(super) fn require(holds: bool, invariant: Invariant, describe: impl FnOnce() -> String) -> CheckResult {
-    if holds { Ok(()) } else { Err((invariant, describe())) }
+    /// The place of each payment, by the idempotency key with which the endpoint has received it.
+    payments: BTreeMap<String, usize>,
 }
 
 fn amount(command: &[u8]) -> i64 {
@@ -105,6 +114,60 @@ impl Model {
     /// Stops checking a bank's balances and messages, except that other banks run its messages at most once.
     pub(super) fn exempt(&mut self, bank: Bank) {
         self.exempt.insert(bank);
+    }
+
+    pub(super) fn has_lost_entries(&self, bank: Bank) -> bool {
+        self.exempt.contains(bank)
+    }
+
+    pub(super) fn sent_count(&self) -> usize {
+        self.messages.len()
+    }
+
+    /// Whether a message was answered or dropped.
+    pub(super) fn has_ended(&self, command: &Bytes) -> bool {
+        self.places
+            .get(command)
+            .map(|place| &self.messages[*place])
+            .is_some_and(|message| message.answer.is_some() || message.is_dropped)
+    }
+
+    /// Checks that a completed drop has covered the first `sent_before` messages. Returns how many of them are dropped.
+    pub(super) fn check_drop(&self, bank: Bank, destination: &str, sent_before: usize) -> CheckResult<u64> {
+        let mut count = 0;
+        for message in &self.messages[..sent_before] {
+            if message.sender == bank
+                && message.sent.destination == destination
+                && !self.has_lost_entries(bank)
+            {
+                // The model does not see the answer to a message without a tag.
+                let may_be_answered = message.answer.is_some() || message.sent.tag.is_empty();
+                require(message.is_dropped || may_be_answered, Invariant::OutboxChangesComplete, || {
+                    format!("a drop has missed {message:?}")
+                })?;
+                count += u64::from(message.is_dropped);
+            }
+        }
+        Ok(count)
+    }
+
+    /// Runs a payment at the endpoint. All attempts of a payment, and no others, must have the same idempotency key.
+    pub(super) fn pay(
+        &mut self,
+        key: String,
+        command: &Bytes,
+        coverage: &mut Coverage,
+    ) -> CheckResult<MessageOutcome> {
+        let place = self.place_of(command)?;
+        let (earlier, message) = (self.payments.insert(key, place), &self.messages[place]);
+        coverage.calls_repeated += u64::from(earlier.is_some());
+        let has_own_key = earlier == message.outcome.is_some().then_some(place);
+        require(has_own_key || self.is_exempt(message), Invariant::MessageRunsOnce, || {
+            format!("the idempotency key of {message:?} has changed, or is not unique")
+        })?;
+        let kind = if amount(command) > PAYMENT_MAX { OutcomeKind::Rejection } else { OutcomeKind::Reply };
+        self.messages[place].outcome = Some((kind, command.clone()));
+        Ok(MessageOutcome { kind: kind.into(), payload: command.clone() })
     }
 
     fn is_exempt(&self, message: &Message) -> bool {
@@ -295,10 +358,10 @@ impl Model {
         }
         coverage.totals_checked += 1;
         let total: i64 = balances.values().map(|reply| parse_balance(reply)).sum();
-        let written_off = self.messages.iter().filter(|message| message.is_written_off());
-        let written_off: i64 = written_off.map(|message| amount(&message.sent.command)).sum();
-        require(total + written_off == 0, Invariant::MoneyConserved, || {
-            format!("the balances add up to {total}, and drops account for {written_off}")
+        let gone = self.messages.iter().filter(|message| message.is_written_off() || message.is_paid_out());
+        let gone: i64 = gone.map(|message| amount(&message.sent.command)).sum();
+        require(total + gone == 0, Invariant::MoneyConserved, || {
+            format!("the balances add up to {total}, and payments and drops account for {gone}")
         })
     }
 }
