@@ -104,7 +104,7 @@ impl Careless {
     fn repeat(ctx: &mut Context<Self>, id: i64, task: Task) {
         match &task.via {
             Some(group) => {
-                ctx.send(group, Remote::<()>::new("run", None, &json!({"id": id, "task": task})), None)
+                ctx.send(group, Remote::<()>::new("run", None, &json!({"id": id, "task": task})), None);
             }
             None => ctx.schedule(&id.to_string(), ctx.time(), Self::call().tick(id, task)),
         }
