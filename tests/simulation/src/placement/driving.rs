@@ -51,6 +51,7 @@ impl Simulation {
             return;
         }
         let (now, monotonic) = (self.now, self.clocks(id).monotonic);
+        let stalled_until = self.placement.new_drivers_stalled_until;
         let Some(running) = self.running(id) else { return };
         let catalog_replica = running.replicas.get(&GroupId::CATALOG);
         let term = catalog_replica
@@ -61,11 +62,14 @@ impl Simulation {
                 driver: Driver::new(id, POLICY, monotonic),
                 term,
                 wakes_at: None,
-                stalled_until: Duration::ZERO,
+                stalled_until,
                 calls: BTreeSet::new(),
                 reported_disk_bytes: BTreeMap::new(),
                 stale_catalog: None,
             });
+            if term.is_some() && now < stalled_until {
+                self.push_driver_event(stalled_until - now, id, DriverEvent::Timer);
+            }
         }
         let mut effects = Vec::new();
         let Some(next) = self.with_driver(id, |driver, view| driver.decide(monotonic, view, &mut effects))

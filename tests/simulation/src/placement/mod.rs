@@ -32,6 +32,8 @@ pub(crate) struct Placement {
     /// The disturbance in progress, which must not move a replica.
     disturbance: Option<disturbances::Disturbance>,
     decisions: bounds::Decisions,
+    /// The time until which a new driver is stalled from its start.
+    pub(crate) new_drivers_stalled_until: Duration,
 }
 
 impl Placement {
@@ -43,6 +45,7 @@ impl Placement {
             is_set_up: false,
             disturbance: None,
             decisions: bounds::Decisions::default(),
+            new_drivers_stalled_until: Duration::ZERO,
         }
     }
 }

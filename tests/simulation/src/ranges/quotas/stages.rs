@@ -26,7 +26,7 @@ const RESERVE_BYTES: u64 = 1 << 20;
 const THROTTLE_BYTES: u64 = 4 << 20;
 /// What a timer stores each time on its way to those sizes.
 const STEP_BYTES: u64 = 400 << 10;
-/// The time in which such a timer would store 10 MiB.
+/// The time in which such a timer would store about 8 MiB.
 const STORM_TIME: Duration = Duration::from_secs(6);
 /// About an eighth of what the timers of all blobs would use.
 const COMMANDS_PER_SECOND: u64 = 5;
@@ -144,6 +144,7 @@ impl Simulation {
     /// Lets a range grow while the driver cannot split it.
     fn outgrow_driver(&mut self) -> CheckResult {
         self.stall_driver(STORM_TIME + SETTLING_TIME);
+        self.placement.new_drivers_stalled_until = self.now + STORM_TIME + SETTLING_TIME;
         // One step passes the limit, and the trickle admits another.
         self.run_timer_storm(RangesFollowSizes, THROTTLE_BYTES + 2 * STEP_BYTES)?;
 
