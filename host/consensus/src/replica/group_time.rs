@@ -8,7 +8,7 @@
 //! leader then uses the lower median of its voters' wall clocks, which tolerates one wrong clock in three.
 //! Their readings arrive one by one, so the time may be stepped during the first election timeout. After that
 //! it is slewed toward the wall clocks, since plugins are promised Unix time, but so slowly that a one-second
-//! lease never ends a millisecond early.
+//! lease never ends more than a millisecond early.
 
 use super::Replica;
 use crate::{Effect, EntryBody, clock_reading::ClockReading, peers::Peers};
@@ -20,6 +20,9 @@ use std::time::Duration;
 const SLEW_DIVISOR: u32 = 2_000;
 /// The minimum interval between two slews.
 const SLEW_INTERVAL: Duration = Duration::from_secs(1);
+/// The largest single slew. A hibernating leader does not slew, and catching up at once would shorten a lease
+/// that was granted by the entry that woke it.
+const SLEW_MAX: Duration = Duration::from_millis(1);
 /// Smaller deviations from the wall clocks are not corrected, because two clocks are never read at the same
 /// instant.
 const CORRECTION_MIN: Duration = Duration::from_millis(10);
@@ -100,7 +103,7 @@ impl GroupTime {
             self.provisional_until = Some(until).filter(|until| now < *until);
             return;
         }
-        let slew_max = now.saturating_sub(current.read_at()) / SLEW_DIVISOR;
+        let slew_max = (now.saturating_sub(current.read_at()) / SLEW_DIVISOR).min(SLEW_MAX);
         self.current =
             Some(ClockReading::new(wall.clamp(time.saturating_sub(slew_max), time + slew_max), now));
     }
@@ -232,7 +235,7 @@ mod tests {
         assert_eq!(time.time_ms(ms(2_000)), 90_800, "the time is no longer provisional");
         assert!(!time.is_adjustment_due(ms(2_199)) && time.is_adjustment_due(ms(2_200)));
         time.adjust(ms(500_000), ms(12_000));
-        assert_eq!(time.time_ms(ms(12_000)), 100_805);
+        assert_eq!(time.time_ms(ms(12_000)), 100_801, "missed slews are not made up for");
         time.adjust(ms(1), ms(22_000));
         assert_eq!(time.time_ms(ms(22_000)), 110_800);
     }

@@ -183,3 +183,21 @@ fn log_time_ignores_wall_clock_jumps() {
         assert_elapsed(before, after);
     }
 }
+
+#[test]
+fn log_time_does_not_jump_after_hibernation() {
+    for offset in [HOUR_MS, -HOUR_MS] {
+        let mut cluster =
+            Cluster::with_config(1, 7, |config| config.hibernate_after = Some(Duration::from_secs(3)));
+        cluster.wait_for_leader();
+        cluster.run_ms(2_000);
+        cluster.wall_offset_ms.insert(NodeId(1), offset);
+        cluster.run(Duration::from_secs(1_200));
+        assert_eq!(cluster.nodes[&NodeId(1)].raft_workers[0].stats().hibernating, 1);
+        // Run any tick that is due, so that the command is timestamped before the woken replica's first tick.
+        cluster.input(NodeId(1), Input::Tick);
+        let before = sample_times(&mut cluster);
+        cluster.run_ms(1_000);
+        assert_elapsed(before, sample_times(&mut cluster));
+    }
+}
