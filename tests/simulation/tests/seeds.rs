@@ -30,6 +30,11 @@ fn simulation_runs_with_many_seeds_violate_no_invariant() {
 }
 
 #[test]
+fn upgrade_finishes_under_a_leader_that_was_added_directly_through_raft() {
+    assert_eq!(run(&Settings::new(1453, STEPS)).violation, None);
+}
+
+#[test]
 fn same_seed_gives_same_trace() {
     for seed in 1..=2 {
         let hash = |seed| run(&Settings::new(seed, STEPS)).trace_hash;

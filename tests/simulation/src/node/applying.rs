@@ -13,6 +13,7 @@ use quorate_consensus::{
     Command, CommittedEntry, EntryBody, GroupInput, Input, LogEntry, Now, RequestId, Role,
 };
 use quorate_node::{
+    LeadingReplica,
     applying::{Answer, AppliedCommand, AppliedEntry, ApplyEffect, BlockedOn, Notice, Wake},
     control::ControlInput,
     waiting_requests,
@@ -64,6 +65,7 @@ impl Simulation {
         let now = self.clocks(id);
         let mut effects = Effects::new();
         let Some(local) = self.local_replica(id, group) else { return };
+        let previous = local.leading(group);
         local.applier.handle(now, input, &mut effects);
         self.execute_apply_effects(id, group, &mut effects);
         loop {
@@ -84,10 +86,26 @@ impl Simulation {
             }
         }
         self.save_outside_checkpoint(id, group);
+        self.announce_leader_progress(id, group, previous);
         if group.is_catalog() {
             self.run_driver(id);
         } else if self.has_live() {
             self.poll_live(id, group);
+        }
+    }
+
+    /// Tells the controller that a leader has applied a new term, configuration or activation, as the runtime
+    /// does. Sweeps are no substitute, because they miss the replicas that were added directly through Raft.
+    fn announce_leader_progress(&mut self, id: NodeId, group: GroupId, previous: Option<LeadingReplica>) {
+        let Some(current) = self.local_replica(id, group).and_then(|local| local.leading(group)) else {
+            return;
+        };
+        let has_advanced = previous.is_none_or(|previous| {
+            current.applied.configuration != previous.applied.configuration
+                || current.applied.activation != previous.applied.activation
+        });
+        if has_advanced {
+            self.notify_controller(id, ControlInput::LeaderAdvanced(group));
         }
     }
 
