@@ -25,7 +25,9 @@ const COMMANDS_PER_SECOND: u64 = 40;
 const RESERVE_BYTES_MIN: u64 = 1 << 20;
 const RESERVE_DIVISOR: u64 = 4;
 /// Covers the entries in flight, and the second after which a leader repeats a mark that Raft has refused.
-const MARGIN_BYTES: u64 = 2_000_000;
+const MARGIN_BYTES: u64 = 1_800_000;
+/// Covers the block that exhausts the reserve, and one that was stored while the size was read.
+const OVERSHOOT_BYTES: u64 = 200_000;
 /// How long the loop keeps pushing against the quota, in milliseconds.
 const FULL_DURATION_MS: Range<u64> = 2_000..8_000;
 /// The plugin's commands that start a loop.
@@ -35,7 +37,7 @@ const EXTRA_ROUNDS_MAX: usize = 6;
 
 /// Returns the most that a group may store after it has become full at this size.
 fn bytes_max(full_bytes: u64) -> u64 {
-    full_bytes + RESERVE_BYTES_MIN.max(full_bytes / RESERVE_DIVISOR) + MARGIN_BYTES
+    full_bytes + RESERVE_BYTES_MIN.max(full_bytes / RESERVE_DIVISOR) + OVERSHOOT_BYTES
 }
 
 impl MixedRun {
@@ -115,7 +117,7 @@ impl MixedRun {
     async fn hoarded_bytes(&self, term: Option<u64>) -> u64 {
         let bytes: u64 = reply_text(&self.query(GROUP, "", "bytes").await).parse().expect("a number");
         assert!(
-            bytes <= bytes_max(QUOTA_BYTES) || !self.is_in_term(term).await,
+            bytes <= bytes_max(QUOTA_BYTES + MARGIN_BYTES) || !self.is_in_term(term).await,
             "a tenant with a quota of {QUOTA_BYTES} bytes stores {bytes}"
         );
         bytes

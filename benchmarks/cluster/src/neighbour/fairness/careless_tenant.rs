@@ -36,14 +36,14 @@ impl CarelessTenant {
         Self { client, groups, started: (Instant::now(), runs) }
     }
 
-    /// Deletes the groups, and describes their throughput.
-    pub(super) async fn stop(self) -> String {
+    /// Deletes the groups, and returns the number of their runs with a description.
+    pub(super) async fn stop(self) -> (u64, String) {
         let Self { client, groups, started: (started, runs_before) } = self;
         let runs = total_runs(&client, &groups).await - runs_before;
         let rate = runs as f64 / started.elapsed().as_secs_f64();
         join_all(groups.iter().map(async |group| client.purge_group(group).await.expect("it is deleted")))
             .await;
-        format!("careless tenant: {rate:.0} runs per second in {} groups", groups.len())
+        (runs, format!("careless tenant: {rate:.0} runs per second in {} groups", groups.len()))
     }
 }
 

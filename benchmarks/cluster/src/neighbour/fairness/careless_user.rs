@@ -54,8 +54,8 @@ impl CarelessUser {
         Self { callers, results, started: Instant::now() }
     }
 
-    /// Stops the callers, and describes their throughput.
-    pub(super) async fn stop(mut self) -> String {
+    /// Stops the callers, and returns the number of their outcomes with a description.
+    pub(super) async fn stop(mut self) -> (u64, String) {
         self.callers.shutdown().await;
         let (mut outcomes, mut fuel, mut errors) = (0_u32, 0, BTreeMap::<String, usize>::new());
         while let Ok(result) = self.results.try_recv() {
@@ -64,11 +64,12 @@ impl CarelessUser {
                 Err(reason) => *errors.entry(reason).or_default() += 1,
             }
         }
-        format!(
+        let description = format!(
             "careless user: {outcomes} outcomes, {:.2} per second, of {:.1} million fuel each; errors: {errors:?}",
             f64::from(outcomes) / self.started.elapsed().as_secs_f64(),
             fuel as f64 / 1e6 / f64::from(outcomes.max(1))
-        )
+        );
+        (outcomes.into(), description)
     }
 }
 

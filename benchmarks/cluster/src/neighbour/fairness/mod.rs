@@ -71,7 +71,7 @@ pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, groups: usize)
         let name = scenario.to_possible_value().expect("every scenario has a name");
         print_line(&format!("{}, {duration:?}", name.get_name()));
         let users = connect();
-        let (loaded, throughput) = match scenario.work() {
+        let (loaded, (runs, throughput)) = match scenario.work() {
             Work::User { request, fuel, callers } => {
                 let steps = steps_for(cluster, GROUP, fuel).await;
                 // A new user has no debt, and starts in the fast lane.
@@ -88,7 +88,8 @@ pub(super) async fn run(cluster: &Cluster, arguments: &Arguments, groups: usize)
         sleep(THROTTLE_RELEASE_TIME).await;
         let after = measure(connect(), window / 2);
         report(&mut goals, [&before, &loaded, &after]);
-        print_line(&format!("  {throughput}"));
+        // A load that fails would meet every other goal.
+        goals.require(&throughput, runs > 1);
         before = after;
     }
     prompt.shutdown_background();
