@@ -109,7 +109,7 @@ errors! {
     CALL_UNCHANGED {
         cause: "the plugin's SDK is older than release 0.5.0, or could not confirm that the caller has the publish role",
         remedy: "use a token with the publish role, and a plugin that is built with the current SDK; in Rust and Go, \
-            canceling also needs a plugin that declares `access`",
+            the plugin also needs `operators`",
     }
     /// The catalog rejected a change, and no more specific reason applies.
     CATALOG_REFUSED {

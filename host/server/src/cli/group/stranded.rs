@@ -110,7 +110,8 @@ async fn stranded(
             lines.push(format!("{change} ({})", count(*calls, "call", "calls")));
         } else if method.kind == MethodKind::Callback && may_have_messages {
             note(&format!(
-                "warning: {change} (a pending message may name it); check `quorate group calls {name}`"
+                "warning: {change} (a pending message may name it); check `quorate group outbox {name}` now, \
+                 and `quorate group calls {name}` afterwards"
             ));
         }
     }
