@@ -6,7 +6,7 @@
 
 use crate::planted::planted;
 use quorate_catalog::{CatalogState, Denied, Principal};
-use quorate_types::{JwtRefusal, Level};
+use quorate_types::JwtRefusal;
 use std::time::Duration;
 
 /// How often a JWT of an unknown provider makes a node of an open cluster look for a new issuer.
@@ -50,7 +50,7 @@ impl JwtFreshness {
         match result {
             Ok(Principal::UnverifiedUser) => true,
             Ok(_) | Err(Denied::JwtInvalid(JwtRefusal::Expired)) => false,
-            Err(_) if facts.catalog.level() < Level::RELEASE_0_4 || planted!(RefuseJwtWhileLagging) => false,
+            Err(_) if planted!(RefuseJwtWhileLagging) => false,
             // A proxy may add its own JWT to every request, and those must not all wait for a quorum.
             Err(_) if !facts.requires_tokens && facts.is_foreign() => {
                 let is_due = self.foreign_check_due <= now;

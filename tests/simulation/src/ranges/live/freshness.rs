@@ -10,7 +10,7 @@ use crate::{
 };
 use quorate_catalog::Principal;
 use quorate_node::{JwtFacts, JwtFreshness, PermissionsAge};
-use quorate_types::{GroupId, JwtRefusal, Level, NodeId};
+use quorate_types::{GroupId, JwtRefusal, NodeId};
 use std::time::Duration;
 
 /// How long a node trusts its permissions without a quorum. Some partitions last longer.
@@ -19,7 +19,7 @@ const PERMISSIONS_VALIDITY: Duration = Duration::from_secs(6);
 /// What a node's process knows about the age of its permissions.
 pub(crate) struct NodeAccess {
     jwts: JwtFreshness,
-    age: PermissionsAge,
+    pub(in crate::ranges) age: PermissionsAge,
     is_refreshing: bool,
 }
 
@@ -95,10 +95,7 @@ impl Simulation {
             Err(JwtRefusal::Issuer.into())
         };
         let facts = JwtFacts { catalog: &catalog, requires_tokens: true, issuer_url: Some(ISSUER_URL) };
-        // A node ignores JWTs until it has learned that the cluster supports them.
-        let Some(running) = self.running(node).filter(|_| catalog.level() >= Level::RELEASE_0_4) else {
-            return;
-        };
+        let Some(running) = self.running(node) else { return };
         if running.access.jwts.should_catch_up(now, &facts, &result) {
             self.begin_catalog_read(node, Some(issuer));
         } else if self.network.is_fully_connected() {
