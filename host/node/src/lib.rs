@@ -48,6 +48,6 @@ pub use leading::LeadingReplica;
 pub use lifecycle::{LeaderTerm, LifecycleTracker, RoleChange};
 pub use log_scheduler::LogScheduler;
 pub use log_writer::{LogWork, LogWriter, RefusedWrite, WriteOutcome};
-pub use observing::{ObserveEffect, ObserverDriver, QueryOutcome};
+pub use observing::{ObserveEffect, ObserverDriver, QueryOutcome, may_propose};
 pub use permissions::PermissionsAge;
 pub use refusals::RefusalBuffer;

@@ -1,7 +1,8 @@
 //! Runs a plugin's queries and lifecycle callbacks on an observer, an instance that never applies commands.
 
-use crate::planted::planted;
+use crate::{RoleChange, planted::planted};
 use bytes::Bytes;
+use quorate_consensus::Role;
 use quorate_replica::{
     Observer, ReadPoint, ReplicaFault,
     ports::{Call, Callback, LifecycleEvent},
@@ -50,6 +51,13 @@ pub enum ObserveEffect {
     CallbackReadPointMissed,
     /// The observer (the instance that runs callbacks) has failed, and must be replaced.
     Failed(ReplicaFault),
+}
+
+/// Whether a replica with this role proposes the commands of its callback for `event`. A slow callback can outlast its
+/// term, and find its replica leading again.
+#[must_use]
+pub fn may_propose(event: &LifecycleEvent, role: RoleChange) -> bool {
+    role.role == Role::Leader && !matches!(event, LifecycleEvent::LeaderStart { term } if *term != role.term)
 }
 
 impl ObserverDriver {
@@ -162,6 +170,16 @@ mod tests {
     use quorate_replica_testing::NativePlugin;
     use quorate_types::{MachineKind, PluginDigest};
     use std::sync::Arc;
+
+    #[test]
+    fn callback_proposes_only_while_its_term_lasts() {
+        let event = LifecycleEvent::LeaderStart { term: 2 };
+        let proposes = |(role, term)| may_propose(&event, RoleChange { role, term, leader: None });
+        assert_eq!(
+            [(Role::Leader, 2), (Role::Follower, 2), (Role::Leader, 4)].map(proposes),
+            [true, false, false]
+        );
+    }
 
     #[test]
     fn queries_reuse_one_instance_until_a_callback_runs_or_end_sharing_is_called() {

@@ -63,8 +63,6 @@ pub(crate) struct LogGrowth {
     /// The part of `entries` (and below, of `bytes`) whose changes have been synced to disk.
     pub(crate) synced_entries: u64,
     pub(crate) synced_bytes: u64,
-    /// The total size of the data (slices) received from other key ranges in a split or merge.
-    pub(crate) adopted_bytes: u64,
     /// Whether a split or merge of key ranges has ended, so that the last known size of the state is
     /// outdated.
     pub(crate) is_resized: bool,

@@ -24,6 +24,8 @@ use std::collections::VecDeque;
 pub(crate) const PAIR_FRAME_BYTES: usize = 8;
 /// A count is inaccurate once its unverified bytes exceed `1 / DRIFT_DIVISOR` of it.
 const DRIFT_DIVISOR: u64 = 8;
+/// A larger state is not scanned merely because of a restart.
+const RESTARTED_BYTES_MAX: u64 = 256 << 20;
 /// The credit that a lookup costs. A write earns its size plus `WRITE_CREDIT`, so large pairs are always looked up.
 const LOOKUP_COST: u64 = 64 << 10;
 const WRITE_CREDIT: u64 = 256;
@@ -70,6 +72,12 @@ impl StoredSize {
     #[must_use]
     pub fn is_accurate(&self) -> bool {
         !self.is_outdated && self.unverified_bytes <= self.plugin_bytes / DRIFT_DIVISOR
+    }
+
+    /// Whether the count lacks the last entries before a restart, but is so large that they hardly change it.
+    #[must_use]
+    pub fn is_large_after_restart(&self) -> bool {
+        self.measured_index == 0 && self.plugin_bytes > RESTARTED_BYTES_MAX
     }
 
     /// Returns the size for reports, in which the changes of a memory machine stand in for its first checkpoint.

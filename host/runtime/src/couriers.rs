@@ -71,7 +71,7 @@ impl Couriers {
     }
 
     async fn drive(self: Arc<Self>, group: GroupId) {
-        let (mut courier, mut in_flight) = (Courier::default(), JoinSet::new());
+        let (mut courier, mut in_flight, mut knows_catalog) = (Courier::default(), JoinSet::new(), false);
         while let Some((replica, leader)) = self.resharders.leading(group) {
             let (now, cpu_time) = (clock::monotonic(), clock::thread_cpu_time());
             let next_poll = {
@@ -84,7 +84,8 @@ impl Couriers {
                 for call in courier.poll_calls(now, &facts, &admission) {
                     in_flight.spawn(self.call(group, call));
                 }
-                if courier.poll_barrier(now) {
+                knows_catalog = knows_catalog || self.requests.router.registry.has_confirmed_catalog();
+                if let Some(group) = courier.poll_barrier(now, &facts, knows_catalog) {
                     in_flight.spawn(self.clone().barrier(group));
                 }
                 let obstacles = courier.obstacles(&facts);
@@ -93,6 +94,7 @@ impl Couriers {
             };
             let Some(next_poll) = next_poll else { return };
             let elapsed = clock::thread_cpu_time().saturating_sub(cpu_time);
+            replica.meter.load().record_work(elapsed);
             if elapsed >= SLOW_POLL {
                 sleep((elapsed * PAUSE_FACTOR).min(BATCH_TIMEOUT)).await;
             }
@@ -127,13 +129,8 @@ impl Couriers {
     }
 
     async fn barrier(self: Arc<Self>, group: GroupId) -> Completed {
-        let deadline = Deadline::after(BATCH_TIMEOUT);
-        // The group may have been paused, deleted or replaced while this node was down.
-        let knows_catalog = self.requests.router.registry.has_confirmed_catalog()
-            || self.requests.barrier(GroupId::CATALOG, deadline).await.is_ok();
-        Completed::Barrier {
-            has_succeeded: knows_catalog && self.requests.barrier(group, deadline).await.is_ok(),
-        }
+        let result = self.requests.barrier(group, Deadline::after(BATCH_TIMEOUT)).await;
+        Completed::Barrier { has_succeeded: result.is_ok() }
     }
 
     fn call(self: &Arc<Self>, group: GroupId, call: Call) -> impl Future<Output = Completed> + use<> {

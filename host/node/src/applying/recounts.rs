@@ -1,4 +1,4 @@
-//! Decides when the leader of a store machine measures its state because its count of stored bytes is inaccurate.
+//! Decides when a store machine measures its state because its count of stored bytes is inaccurate.
 //!
 //! A busy group is measured by its snapshots anyway, so this waits until the estimate stops changing.
 
@@ -8,8 +8,6 @@ use quorate_replica::StoredSize;
 use std::time::Duration;
 
 const DELAY_MIN: Duration = Duration::from_secs(2);
-/// A larger state is not scanned merely because of a restart. The entries that its count lacks hardly change it.
-const RESTARTED_BYTES_MAX: u64 = 256 << 20;
 
 #[derive(Default)]
 pub(super) struct Recounts {
@@ -19,12 +17,13 @@ pub(super) struct Recounts {
 
 impl Recounts {
     pub(super) fn schedule<W>(&mut self, size: StoredSize, is_leader: bool, effects: &mut Effects<W>) {
-        let is_too_large = size.measured_index == 0 && size.plugin_bytes > RESTARTED_BYTES_MAX;
-        if is_leader
+        // A follower that kept counting a large deletion would mark its tenant as full once it leads.
+        let is_far_off = size.is_outdated && size.measured_index > 0;
+        if (is_leader || is_far_off)
             && self.waiting_with.is_none()
             && size.follows_entries
             && !size.is_accurate()
-            && !is_too_large
+            && !size.is_large_after_restart()
         {
             self.waiting_with = Some(size.unverified_bytes);
             effects.push(ApplyEffect::WakeAfter {
@@ -42,5 +41,26 @@ impl Recounts {
             self.schedule(size, is_leader, effects);
         }
         is_due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn follower_recounts_after_a_large_deletion_but_not_after_a_restart() {
+        let is_scheduled = |measured_index| {
+            let size = StoredSize {
+                follows_entries: true,
+                is_outdated: true,
+                measured_index,
+                ..StoredSize::default()
+            };
+            let mut effects = Effects::<()>::new();
+            Recounts::default().schedule(size, false, &mut effects);
+            !effects.is_empty()
+        };
+        assert_eq!([7, 0].map(is_scheduled), [true, false]);
     }
 }

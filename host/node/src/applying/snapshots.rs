@@ -149,9 +149,7 @@ impl<W> Snapshots<W> {
             return Ok(());
         }
         let lacks_snapshot = replica.lacks_local_snapshot()?;
-        // Count the bytes received from another range too. Snapshots are deferred during a split or merge, so
-        // a large receiving range can compact its log only by flushing its state to disk.
-        let state_bytes = replica.state_size()?.map_or(0, |size| size.bytes) + replica.adopted_bytes();
+        let state_bytes = replica.stored_size().total_bytes();
         self.need = self.policy.need(&replica.applied().configuration, state_bytes, lacks_snapshot);
         match self.need {
             SnapshotNeed::Immediate if lacks_snapshot => self.begin(replica, is_leader, effects),

@@ -65,7 +65,7 @@ impl<W> RunningReplica<W> {
         }
         self.applying_requests = requests;
         self.replica.count_exactly(self.lifecycle.is_leader() && self.limiter.meter().has_storage_limit());
-        let (code, adopted_bytes) = (self.replica.code(), self.replica.adopted_bytes());
+        let code = self.replica.code();
         let stale_bytes = (planted!(TimerGrowthUncounted) && matches!(entry.body, EntryBody::Timers { .. }))
             .then(|| self.replica.stored_size().plugin_bytes);
         match self.replica.apply(&entry) {
@@ -76,9 +76,12 @@ impl<W> RunningReplica<W> {
                 }
                 let requests = mem::take(&mut self.applying_requests);
                 self.meter_growth();
-                let changes_members = result.configuration.is_some();
+                // Snapshots are deferred during a split or merge, so a large receiving range can compact its log only by
+                // flushing its state to disk.
+                let affects_policy = result.configuration.is_some()
+                    || matches!(&entry.body, EntryBody::Order { order, .. } if order.slice_part().is_some());
                 self.on_applied(AppliedEntry { entry, requests, result }, effects);
-                if changes_members || self.replica.adopted_bytes() > adopted_bytes {
+                if affects_policy {
                     self.snapshots.apply_policy(&mut self.replica, self.lifecycle.is_leader(), effects)?;
                 }
                 // When the version of the execution rules changes, a memory machine saves a snapshot as part

@@ -13,7 +13,7 @@ use quorate_replica::{
     MessageOutcome, Obstacle,
     tables::{Outbox, PendingMessage},
 };
-use quorate_types::{Destination, GroupName};
+use quorate_types::{Destination, GroupId, GroupName};
 use std::{collections::BTreeMap, time::Duration};
 
 /// The maximum number of a range's calls in flight to one endpoint.
@@ -156,8 +156,14 @@ impl Calls {
         calls
     }
 
-    pub(super) fn poll_barrier(&mut self, now: Duration) -> bool {
-        std::mem::take(&mut self.needs_confirmation) && self.confirmation.begin(now)
+    pub(super) fn poll_barrier(
+        &mut self,
+        now: Duration,
+        sender: GroupId,
+        knows_catalog: bool,
+    ) -> Option<GroupId> {
+        std::mem::take(&mut self.needs_confirmation)
+            .then(|| self.confirmation.begin(now, sender, knows_catalog))?
     }
 
     /// Forgets the messages that have left the outbox, unless they are in flight.

@@ -1,9 +1,11 @@
 //! Tracks how recently a quorum has confirmed that a courier's replica leads.
 //!
 //! A leader that was suspended or isolated may not know that it has a successor, which has since finished, held or
-//! dropped its calls. A hibernating leader would never find out.
+//! dropped its calls. A hibernating leader would never find out. A node that has restarted first confirms its catalog,
+//! because the group may have been paused, deleted or replaced in the meantime.
 
 use crate::planted::planted;
+use quorate_types::GroupId;
 use std::{
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -33,21 +35,28 @@ pub(super) struct Confirmation {
     started: Option<Duration>,
     /// The duration of the last successful barrier.
     latency: Duration,
+    /// Whether the catalog has been confirmed since the node started.
+    knows_catalog: bool,
 }
 
 impl Confirmation {
-    /// Returns whether to start a barrier.
-    pub(super) fn begin(&mut self, now: Duration) -> bool {
-        let is_due = self.started.is_none() && self.renew_at <= now;
-        if is_due {
-            (self.started, self.renew_at) = (Some(now), now + RENEWAL_INTERVAL);
+    /// Returns the group on which to start a barrier, if one is due.
+    pub(super) fn begin(&mut self, now: Duration, sender: GroupId, knows_catalog: bool) -> Option<GroupId> {
+        if self.started.is_some() || now < self.renew_at {
+            return None;
         }
-        is_due
+        (self.started, self.renew_at) = (Some(now), now + RENEWAL_INTERVAL);
+        self.knows_catalog |= knows_catalog;
+        Some(if self.knows_catalog { sender } else { GroupId::CATALOG })
     }
 
     pub(super) fn complete(&mut self, now: Duration, has_succeeded: bool) {
         self.has_failed = !has_succeeded;
         let Some(started) = self.started.take().filter(|_| has_succeeded) else { return };
+        if !self.knows_catalog {
+            (self.knows_catalog, self.renew_at) = (true, now);
+            return;
+        }
         // One slow barrier may mean that this node was suspended. Two mean a slow group, whose calls must not starve.
         let latency = now.saturating_sub(started);
         let usual_latency = latency.min(std::mem::replace(&mut self.latency, latency));

@@ -167,10 +167,10 @@ impl Courier {
         self.calls.poll(now, facts.outbox(), &sender, &self.answers, admission)
     }
 
-    /// Whether to start a read barrier on the sending range now, because calls need it. Ask after each
-    /// [`poll_calls`](Self::poll_calls).
-    pub fn poll_barrier(&mut self, now: Duration) -> bool {
-        self.calls.poll_barrier(now)
+    /// Returns the group on which calls need a read barrier now. Ask after each [`poll_calls`](Self::poll_calls).
+    /// `knows_catalog` says whether a quorum has confirmed the local catalog since the node started.
+    pub fn poll_barrier(&mut self, now: Duration, facts: &Facts<'_>, knows_catalog: bool) -> Option<GroupId> {
+        self.calls.poll_barrier(now, facts.group, knows_catalog)
     }
 
     /// Records the end of that barrier. Every barrier must be completed.

@@ -6,6 +6,8 @@ use quorate_types::RangeReport;
 
 /// Returns `None` for an unsharded group, while the size predates the current bounds, and while the range does not
 /// serve its keys. `size` must be that of the leader's state.
+///
+/// A full range that has used some of its reserve is not reported either. Each split would give its timers a new one.
 #[must_use]
 pub fn range_report(
     leader: &LeadingReplica,
@@ -17,6 +19,7 @@ pub fn range_report(
     let range = leader.applied.range.as_ref()?;
     let is_settled = range.closed_through >= range.newest_resharding()
         && !size.is_outdated
+        && leader.applied.full.is_none_or(|full| full.growth_bytes <= 0)
         && !leader.applied.is_fenced()
         && !leader.applied.poison.is_frozen();
     is_settled.then(|| {

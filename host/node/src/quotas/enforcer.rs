@@ -13,8 +13,9 @@ use super::{
     fullness::{FullnessDecision, FullnessTracker, low_watermark},
     local_shares::LocalShares,
 };
+use crate::{LeadingReplica, RoleChange};
 use quorate_catalog::{CatalogState, Tenant};
-use quorate_consensus::Now;
+use quorate_consensus::{Now, Role};
 use quorate_replica::{StoredSize, ports::AppliedPoint};
 use quorate_types::{
     GroupId, GroupName, MachineKind, PerNodeResources, Rates, StoredBytes, TenantName, TenantShare,
@@ -22,21 +23,21 @@ use quorate_types::{
 };
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
 
-/// Deleted groups are purged before others are marked, which takes a few passes. Meanwhile, the tenant may grow to
-/// this multiple of its quota. The deleted groups and the others can thus each fill it.
-const EVICTION_SLACK_FACTOR: u64 = 2;
-
 /// What a replica on this node stores.
 #[derive(Clone, Debug)]
 pub struct ReplicaUsage {
     pub group: GroupId,
     pub kind: MachineKind,
-    pub is_leader: bool,
+    pub role: RoleChange,
     pub applied: Arc<AppliedPoint>,
     pub size: StoredSize,
 }
 
 impl ReplicaUsage {
+    fn has_caught_up(&self) -> bool {
+        LeadingReplica::new(self.group, self.role, self.applied.clone()).is_some()
+    }
+
     fn stored_bytes(&self) -> u64 {
         // A restart must not lift the mark before the state has been measured again.
         let full = self.applied.full.filter(|_| self.size.is_outdated && self.kind == MachineKind::Store);
@@ -73,7 +74,7 @@ pub type LocalTenants = BTreeMap<String, LocalTenant>;
 
 impl LocalTenant {
     fn leaders(&self) -> impl Iterator<Item = &ReplicaUsage> {
-        self.replicas.iter().filter(|replica| replica.is_leader)
+        self.replicas.iter().filter(|replica| replica.role.role == Role::Leader)
     }
 
     fn stored(&self) -> StoredBytes {
@@ -138,9 +139,13 @@ impl TenantState {
         meter.replace_stored_bytes(self.metered_bytes, known_bytes);
 
         let deleted = max.and_then(|_| catalog.deleted_groups(record.name.as_str()).into_iter().next());
-        meter.set_storage_limit(
-            max.map(|max| max.saturating_mul(if deleted.is_some() { EVICTION_SLACK_FACTOR } else { 1 })),
-        );
+        // Deleted groups are purged before others are marked, which takes a few passes. Meanwhile, the bytes that may be
+        // theirs do not count.
+        let slack_bytes = deleted.as_ref().map_or(0, |_| {
+            let live = tenant.leaders().filter(|replica| !catalog.is_detached(replica.group));
+            stored.counted.saturating_sub(live.map(ReplicaUsage::stored_bytes).sum())
+        });
+        meter.set_storage_limit(max.map(|max| max.saturating_add(slack_bytes.min(max))));
         if meter.exceeds_storage() {
             storage.is_full = Some(true);
         }
@@ -160,7 +165,11 @@ impl TenantState {
             replica.applied.full.is_some()
                 && (replica.kind == MachineKind::Store || memory.is_full == Some(false))
         });
+        // A purge cannot be undone, so it waits until the sizes are known.
         let needs_storage = tenant.leaders().next().is_some()
+            && tenant.leaders().all(|replica| {
+                replica.has_caught_up() && !(replica.size.is_outdated && replica.size.follows_entries)
+            })
             && max.is_some_and(|max| stored.counted > if is_full { low_watermark(max) } else { max });
         effects.extend(self.eviction.measure(deleted.filter(|_| needs_storage)).map(QuotaEffect::Evict));
         [storage, memory]
@@ -243,7 +252,10 @@ impl QuotaEnforcer {
             meter.set_memory_limit(quotas.per_node_max.memory_bytes);
             let share = response.and_then(|shares| shares.get(&record.name));
             let [storage, memory] = state.decide(catalog, (record, tenant), share, &mut effects);
-            for replica in tenant.leaders().filter(|replica| can_be_full(replica.kind, catalog.level())) {
+            for replica in tenant
+                .leaders()
+                .filter(|replica| replica.has_caught_up() && can_be_full(replica.kind, catalog.level()))
+            {
                 let ReplicaUsage { group, size, .. } = *replica;
                 let decision =
                     if replica.kind == MachineKind::Store { storage } else { storage.with_memory(memory) };
@@ -263,3 +275,6 @@ impl QuotaEnforcer {
         effects
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -13,6 +13,7 @@ use quorate_replica::{
 };
 use quorate_types::{Caller, MachineKind};
 use std::{
+    slice,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -25,9 +26,10 @@ const TIMER_DELAY_MAX: Duration = Duration::from_millis(500);
 /// The delay of a throttled range's timers.
 const THROTTLED_TIMER_DELAY: Duration = Duration::from_millis(100);
 
-/// A generous bound for the speed of a plugin.
+/// Generous bounds for the speed of a plugin.
+const FUEL_PER_MICROSECOND_MIN: u64 = 1_000;
 const FUEL_PER_MICROSECOND_MAX: u64 = 5_000;
-/// What a user pays for a refused command that a memory machine can undo only by rebuilding its instance.
+/// The charge for a refused command that a memory machine can undo only by rebuilding its instance.
 const REBUILD_FUEL: u64 = 100_000_000;
 
 /// The limits of one replica, which its applier shares with the request handlers. Times are monotonic, and a `now`
@@ -181,33 +183,51 @@ impl Limiter {
     /// Whether the slow lane has observers of its own. A memory machine would need another instance for that, with
     /// which a user could exceed the tenant's memory quota.
     pub fn has_slow_observers(&self) -> bool {
-        !(self.is_memory_machine && self.meter.has_memory_limit())
+        !self.is_memory_machine || self.meter.has_room_for_any_instance()
     }
 
-    /// Returns the fuel to charge for a call. Every trap reports the whole limit, which is fair only if it was reached
-    /// or a memory machine must be rebuilt. Other traps pay for the time since `charged_until`.
-    fn spent_fuel(&self, call: &Call, charged_until: &mut Duration, now: impl Fn() -> Duration) -> u64 {
+    /// Returns the fuel that a call has cost, if that is known. Every trap reports the whole limit, which is fair only if
+    /// it was reached or a memory machine must be rebuilt.
+    fn known_fuel(&self, call: &Call) -> Option<u64> {
         match &call.outcome {
-            Outcome::Trapped(trap) if trap.kind != TrapKind::OutOfFuel && !self.is_memory_machine => {
-                let elapsed_us =
-                    u64::try_from(now().saturating_sub(*charged_until).as_micros()).unwrap_or(u64::MAX);
-                let fuel = call.fuel.min(elapsed_us.saturating_mul(FUEL_PER_MICROSECOND_MAX));
-                *charged_until += Duration::from_micros(fuel / FUEL_PER_MICROSECOND_MAX);
-                fuel
+            Outcome::Trapped(trap) if trap.kind != TrapKind::OutOfFuel && !self.is_memory_machine => None,
+            Outcome::Full | Outcome::Retention(_) if self.is_memory_machine && call.fuel > 0 => {
+                Some(call.fuel + REBUILD_FUEL)
             }
-            _ => call.fuel,
+            _ => Some(call.fuel),
         }
     }
 
-    /// Charges a query that began at `started` or later to its tenant, and to its caller if that is an end user.
+    /// Returns the fuel to charge for each of the calls that have run since `started`. Traps of unknown cost share the
+    /// time that the other calls do not explain.
+    fn spent_fuel(
+        &self,
+        calls: &[Call],
+        started: Duration,
+        now: impl Fn() -> Duration,
+    ) -> impl Iterator<Item = u64> {
+        let mut per_trap = None;
+        let share = move || {
+            let known = calls.iter().filter_map(|call| self.known_fuel(call));
+            let traps = (calls.len() - known.clone().count()) as u64;
+            let explained_us = known.fold(0, u64::saturating_add) / FUEL_PER_MICROSECOND_MIN;
+            let elapsed_us = u64::try_from(now().saturating_sub(started).as_micros()).unwrap_or(u64::MAX);
+            elapsed_us.saturating_sub(explained_us).saturating_mul(FUEL_PER_MICROSECOND_MAX) / traps
+        };
+        calls.iter().map(move |call| {
+            self.known_fuel(call).unwrap_or_else(|| call.fuel.min(*per_trap.get_or_insert_with(&share)))
+        })
+    }
+
+    /// Charges a query that began at `started` to its tenant, and to its caller if that is an end user.
     pub fn charge_query(
         &self,
         (caller, request): (Option<&Caller>, &[u8]),
         call: &Call,
-        mut started: Duration,
+        started: Duration,
         now: impl Fn() -> Duration,
     ) {
-        let fuel = self.spent_fuel(call, &mut started, &now);
+        let fuel = self.spent_fuel(slice::from_ref(call), started, &now).sum();
         self.meter.record_usage(Traffic::Client, 0, fuel);
         if let Some(user) = caller.filter(|caller| caller.is_user()) {
             self.meter.users().charge(now(), user, (RequestKind::Query, request.len()), call, fuel);
@@ -216,7 +236,7 @@ impl Limiter {
 
     /// Charges an entry that a [`LeadingReplica`](crate::LeadingReplica) began to apply at `started`, to its tenant and
     /// its end users. Duplicates and session keep-alives count too, because they also go through the log.
-    pub fn charge_entry(&self, applied: &AppliedEntry, mut started: Duration, now: impl Fn() -> Duration) {
+    pub fn charge_entry(&self, applied: &AppliedEntry, started: Duration, now: impl Fn() -> Duration) {
         let calls = &applied.result.commands;
         let commands = if let EntryBody::Commands { commands, .. } = &applied.entry.body {
             &commands[..]
@@ -225,15 +245,12 @@ impl Limiter {
             &[]
         };
         let mut usage = [Traffic::Client, Traffic::Plugin].map(|traffic| (traffic, 0, 0_u64));
-        for (ordinal, call) in calls.iter().enumerate() {
-            let (command, spent) = (commands.get(ordinal), self.spent_fuel(call, &mut started, &now));
+        for (ordinal, (call, spent)) in calls.iter().zip(self.spent_fuel(calls, started, &now)).enumerate() {
+            let command = commands.get(ordinal);
             if let Some(command) = command
                 && let Some(user) = command.caller().filter(|caller| caller.is_user())
             {
-                let is_undone =
-                    call.fuel > 0 && matches!(call.outcome, Outcome::Full | Outcome::Retention(_));
-                let fuel = if is_undone && self.is_memory_machine { spent + REBUILD_FUEL } else { spent };
-                self.meter.users().charge(now(), user, (RequestKind::Command, command.size()), call, fuel);
+                self.meter.users().charge(now(), user, (RequestKind::Command, command.size()), call, spent);
             }
             let (_, count, fuel) = &mut usage[command.map_or(Traffic::Plugin, traffic_of) as usize];
             (*count, *fuel) = (*count + 1, fuel.saturating_add(spent));
@@ -241,5 +258,40 @@ impl Limiter {
         for (traffic, count, fuel) in usage.into_iter().filter(|(_, count, _)| *count > 0) {
             self.meter.record_usage(traffic, count, fuel);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_replica::ports::Trap;
+
+    const LIMIT: u64 = 200_000_000;
+
+    fn call(outcome: Outcome, fuel: u64) -> Call {
+        Call { fuel, ..Call::from_outcome(outcome) }
+    }
+
+    fn trap(kind: TrapKind) -> Call {
+        call(Outcome::Trapped(Trap { kind, message: String::new() }), LIMIT)
+    }
+
+    fn spent(kind: MachineKind, calls: &[Call], elapsed_ms: u64) -> Vec<u64> {
+        Limiter::new(Arc::default(), kind)
+            .spent_fuel(calls, Duration::ZERO, || Duration::from_millis(elapsed_ms))
+            .collect()
+    }
+
+    #[test]
+    fn traps_share_the_time_that_other_calls_do_not_explain() {
+        let panic = || trap(TrapKind::Instruction);
+        assert_eq!(spent(MachineKind::Store, &[panic(), panic()], 2), [5_000_000; 2]);
+        assert_eq!(spent(MachineKind::Store, &[panic(), trap(TrapKind::OutOfFuel)], 40), [0, LIMIT]);
+    }
+
+    #[test]
+    fn memory_machine_pays_for_its_rebuilds() {
+        let calls = [trap(TrapKind::Instruction), call(Outcome::Full, 7), call(Outcome::Full, 0)];
+        assert_eq!(spent(MachineKind::Memory, &calls, 1), [LIMIT, REBUILD_FUEL + 7, 0]);
     }
 }

@@ -134,8 +134,9 @@ impl Meter {
         self.stored_bytes_max.load(Relaxed) != u64::MAX
     }
 
-    pub(super) fn has_memory_limit(&self) -> bool {
-        self.memory_bytes_max.load(Relaxed) != u64::MAX
+    /// Whether a copy of any of the tenant's instances would fit into its memory quota.
+    pub(super) fn has_room_for_any_instance(&self) -> bool {
+        self.memory_bytes() <= self.memory_bytes_max.load(Relaxed) / 2
     }
 
     pub(crate) fn exceeds_storage(&self) -> bool {

@@ -28,7 +28,7 @@ pub fn is_oversized(sharded: &ShardedGroup, range: GroupId, size: StoredSize) ->
 pub fn is_size_stale(sharded: &ShardedGroup, range: &RangeState, size: StoredSize) -> bool {
     let policy = sharded.effective_policy();
     range.closed_through < range.newest_resharding()
-        || size.is_outdated
+        || (size.is_outdated && !size.is_large_after_restart())
         || (!policy.is_fixed && !size.follows_entries && may_have_passed(size, policy.split_bytes))
 }
 

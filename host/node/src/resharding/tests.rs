@@ -2,14 +2,14 @@
 //! step.
 
 use super::*;
-use crate::placement::tests::cluster::Cluster;
+use crate::placement::{range_report, tests::cluster::Cluster};
 use bytes::Bytes;
 use quorate_catalog::{RangeChange, RangeNodes, RangePolicyEdit, ReshardingGoal};
 use quorate_consensus::Configuration;
 use quorate_replica::{
-    Command, EntryBody, StoredSize,
+    Command, EntryBody, KeySample, StoredSize,
     in_memory::{InMemoryReplica, MemoryDisk},
-    ports::Outcome,
+    ports::{Outcome, QuotaFull},
 };
 use quorate_replica_testing::CounterPlugin;
 use quorate_types::{MachineKind, NodeId, Route};
@@ -308,11 +308,26 @@ fn range_size_is_stale_after_keys_moved_or_if_it_may_have_passed_the_threshold()
             unverified_bytes: written_mib << 20,
             ..StoredSize::default()
         };
-        is_size_stale(world.sharded(), range, StoredSize { is_outdated, ..size })
+        is_size_stale(world.sharded(), range, StoredSize { is_outdated, measured_index: 1, ..size })
     };
     assert_eq!([is_stale(&range, 200, false), is_stale(&range, 300, false)], [false, true]);
     range.progress.resharding = 1;
     assert!(is_stale(&range, 0, false), "keys are moving");
     range.closed_through = 1;
     assert_eq!([is_stale(&range, 0, true), is_stale(&range, 0, false)], [true, false]);
+    let restarted = StoredSize { plugin_bytes: 800 << 20, is_outdated: true, ..StoredSize::default() };
+    assert!(!is_size_stale(world.sharded(), &range, restarted), "no scan would follow");
+}
+
+#[test]
+fn range_that_has_used_its_reserve_is_not_offered_for_a_split() {
+    let mut world = World::new();
+    world.settle();
+    let is_reported = |growth_bytes| {
+        let mut applied = world.ranges[&LOWER].replica.applied().clone();
+        applied.full = Some(QuotaFull { growth_bytes, ..QuotaFull::new(1 << 20) });
+        let leader = LeadingReplica { group: LOWER, applied: Arc::new(applied) };
+        range_report(&leader, StoredSize::default(), &KeySample::default(), true, 0).is_some()
+    };
+    assert_eq!([-1, 0, 1].map(is_reported), [true, true, false]);
 }

@@ -12,7 +12,7 @@ const RESERVE_BYTES_MIN: i64 = 1 << 20;
 const RETAINED_PER_DELETED_PAIR_BYTES: u64 = 4 << 10;
 const RETAINED_PER_FREED_BYTE: u64 = 2;
 
-/// An upgrade may add this much even without a reserve, so that the plugin which used it up can be corrected.
+/// Upgrades that add at most this much get a second reserve, so that a plugin which used up the first can be corrected.
 const UPGRADE_BYTES_MAX: i64 = 4 << 10;
 /// Clients' commands can send messages only while the outbox of a full group is smaller than this.
 const OUTBOX_BYTES_MAX: u64 = 256 << 10;
@@ -78,7 +78,8 @@ impl QuotaFull {
     /// Returns whether a migration that grows the store by `bytes` fits into the reserve, and if so accounts for it.
     pub(crate) fn admit_migration(&mut self, bytes: i64) -> bool {
         let growth_bytes = self.growth_bytes.saturating_add(bytes);
-        let is_admitted = bytes <= UPGRADE_BYTES_MAX || growth_bytes <= self.reserve_bytes();
+        let reserves = if bytes <= UPGRADE_BYTES_MAX { 2 } else { 1 };
+        let is_admitted = bytes <= 0 || growth_bytes <= reserves * self.reserve_bytes();
         if is_admitted {
             self.growth_bytes = growth_bytes;
         }
@@ -149,6 +150,13 @@ mod tests {
 
     fn growth(pairs: i64, bytes: i64, written: i64) -> StoreGrowth {
         StoreGrowth { pairs, bytes, written }
+    }
+
+    #[test]
+    fn small_upgrades_of_an_exhausted_group_are_bounded() {
+        let mut full = QuotaFull { growth_bytes: RESERVE_BYTES_MIN, ..QuotaFull::new(0) };
+        assert_eq!((0..1_000).filter(|_| full.admit_migration(UPGRADE_BYTES_MAX)).count(), 256);
+        assert!(full.admit_migration(0));
     }
 
     #[test]

@@ -22,13 +22,6 @@ impl Replica {
         self.growth.is_resized
     }
 
-    /// Returns the size of the slices adopted since the last snapshot or size measurement began, or since the
-    /// replica was opened.
-    #[must_use]
-    pub fn adopted_bytes(&self) -> u64 {
-        self.growth.adopted_bytes
-    }
-
     /// Applies a `RangeOrder`. `point` is the entry's applied point, whose digest is not yet updated.
     pub(super) fn reshard(
         &mut self,
@@ -67,9 +60,6 @@ impl Replica {
         }
         .apply(order)?;
         let (call, mut changes) = machine.finish();
-        if let (RangeOrder::Adopt(part), Some(_)) = (order, &call) {
-            self.growth.adopted_bytes += part.slice.state_bytes;
-        }
 
         let range = Arc::new(range);
         let previous = point.range.replace(range.clone());

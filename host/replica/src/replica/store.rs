@@ -278,7 +278,7 @@ pub(super) fn refuse_growth(
 ) -> Result<Option<String>, ReplicaFault> {
     let Some(full) = point.full.as_mut().filter(|full| full.covers_messages) else { return Ok(None) };
     let bytes = overlay.command_growth().map_err(ReplicaFault::context("measuring a migration"))?.bytes;
-    Ok((!full.admit_migration(bytes)).then(|| {
-format!("it adds {bytes} bytes, but the tenant has reached its storage quota: delete data, or raise the quota")
-}))
+    let remedy = "delete data, or raise the quota";
+    Ok((!full.admit_migration(bytes))
+        .then(|| format!("it adds {bytes} bytes, but the tenant has reached its storage quota: {remedy}")))
 }

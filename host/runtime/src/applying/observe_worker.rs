@@ -15,6 +15,7 @@ use quorate_node::{
     ObserveEffect, ObserverDriver, QueryOutcome,
     applying::ApplyInput,
     live::{Batch, BatchReport},
+    may_propose,
     quotas::Traffic,
 };
 use quorate_replica::{
@@ -86,6 +87,7 @@ impl ObserveWorker {
         }
         let (started, mut calls, mut unanswered) =
             (clock::monotonic(), Vec::with_capacity(ticket.requests.len()), None);
+        let mut now = started;
         for (position, request) in ticket.requests.iter().enumerate() {
             let route = ticket.routes.get(position).and_then(Option::as_ref);
             match driver.query(point, request, ticket.caller.as_ref(), route) {
@@ -93,14 +95,15 @@ impl ObserveWorker {
                     self.shared.limiter.charge_query(
                         (ticket.caller.as_ref(), request),
                         &call,
-                        started,
+                        now,
                         clock::monotonic,
                     );
                     calls.push(call);
                 }
                 outcome => unanswered = Some(outcome),
             }
-            if unanswered.is_some() || clock::monotonic() >= started + QUERY_BATCH_TIME_MAX {
+            now = clock::monotonic();
+            if unanswered.is_some() || now >= started + QUERY_BATCH_TIME_MAX {
                 break;
             }
         }
@@ -203,9 +206,7 @@ impl ObserveWorker {
                         self.record_trap("callback", applied, &trap, &callback.logs);
                         tracing::warn!(group = %self.shared.info.name, ?event, %trap, "callback trapped");
                     }
-                    // A slow callback can outlast its term, and find its replica leading again.
-                    if !matches!(event, LifecycleEvent::LeaderStart { term } if term != self.shared.raft_role().term)
-                    {
+                    if may_propose(&event, self.shared.raft_role()) {
                         callback.proposals.into_iter().for_each(|command| self.propose(command));
                     }
                 }
@@ -220,12 +221,8 @@ impl ObserveWorker {
         }
     }
 
-    /// Proposes a command from a callback. If the replica no longer leads, the command is dropped, either
-    /// here or by Raft.
+    /// Proposes a command from a callback. Raft drops it if the replica no longer leads.
     fn propose(&self, command: bytes::Bytes) {
-        if !self.shared.is_leader() {
-            return;
-        }
         self.shared.meter.charge_commands(Traffic::Plugin, 1);
         let command = if self.shared.applied_point().range.is_some() {
             Command::local(command)

@@ -76,11 +76,11 @@ impl TenantQuotas {
         {
             let shared = &replica.shared;
             let Some(tenant) = tenants.get_mut(shared.info.name.tenant()) else { continue };
-            let (is_leader, progress) = (shared.is_leader(), shared.progress());
+            let (role, progress) = (shared.raft_role(), shared.progress());
             tenant.replicas.push(ReplicaUsage {
                 group: shared.group,
                 kind: shared.kind,
-                is_leader,
+                role,
                 applied: progress.applied.clone(),
                 size: progress.size,
             });

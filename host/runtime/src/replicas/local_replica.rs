@@ -279,7 +279,7 @@ impl ReplicaShared {
 
     /// Returns the state on which the replica may act as the leader, if there is one.
     pub(crate) fn leading(&self) -> Option<LeadingReplica> {
-        let role = self.raft_role();
+        let role = Some(self.raft_role()).filter(|role| role.role == Role::Leader)?;
         let progress = self.progress();
         let has_failed = matches!(progress.state, ReplicaState::Failed { .. });
         LeadingReplica::new(self.group, role, progress.applied.clone()).filter(|_| !has_failed)

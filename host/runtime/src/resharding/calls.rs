@@ -119,7 +119,7 @@ impl Resharders {
             Some(Ask::Measure(_)) => self.measure(range, deadline.at_most(deadline.remaining() / 2)).await?,
             Some(Ask::Figures(_)) | None => load = cluster.reporter().load(range),
         }
-        let replica = self.router.leading_replica(range)?;
+        let replica = self.router.caught_up_leader(range, deadline).await?;
         let catalog = cluster.catalog_state();
         let sharded = catalog.group(range).and_then(|group| catalog.sharded_of(group));
         let (bytes, is_size_stale) = {
@@ -195,7 +195,7 @@ impl Resharders {
     /// Waits for a new measurement if the last one is inaccurate. At the deadline, falls back to the last
     /// measurement.
     async fn measure(&self, range: GroupId, deadline: Deadline) -> Result<(), RequestError> {
-        let replica = self.router.leading_replica(range)?.shared.clone();
+        let replica = self.router.caught_up_leader(range, deadline).await?.shared.clone();
         let index = replica.applied_point().index;
         if replica.progress().size.is_accurate() {
             return Ok(());

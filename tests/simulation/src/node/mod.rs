@@ -195,10 +195,13 @@ impl LocalReplica {
         self.replica().applied()
     }
 
+    pub(crate) fn raft_role(&self) -> RoleChange {
+        RoleChange { role: self.role, term: self.term, leader: None }
+    }
+
     /// Returns the state on which the replica may act as the leader, if there is one.
     pub(crate) fn leading(&self, group: GroupId) -> Option<LeadingReplica> {
-        let role = RoleChange { role: self.role, term: self.term, leader: None };
-        LeadingReplica::new(group, role, self.applier.replica()?.applied_point())
+        LeadingReplica::new(group, self.raft_role(), self.applier.replica()?.applied_point())
     }
 
     pub(crate) fn is_replaying(&self) -> bool {

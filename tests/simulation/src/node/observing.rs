@@ -12,7 +12,7 @@ use crate::{
 };
 use bytes::Bytes;
 use quorate_consensus::{Command, Input, RequestId, Role};
-use quorate_node::{ObserveEffect, ObserverDriver, QueryOutcome, live::Batch};
+use quorate_node::{ObserveEffect, ObserverDriver, QueryOutcome, live::Batch, may_propose};
 use quorate_replica::{
     Observer, ReadPoint, ReplicaFault,
     ports::{EmptyView, LifecycleEvent, Outcome},
@@ -207,13 +207,13 @@ impl Simulation {
         let Some(plugin) = local.plugin.clone() else { return };
         let mut effects = Vec::new();
         plugin.as_observer(|| run(&mut local.observer, &mut effects));
-        let is_leader = local.is_leader();
+        let role = local.raft_role();
         for effect in effects {
             match effect {
                 ObserveEffect::Called { event, callback, .. } => {
                     self.coverage.callbacks += 1;
                     self.check_callback_order(id, group, &event);
-                    for command in callback.proposals.into_iter().filter(|_| is_leader) {
+                    for command in callback.proposals.into_iter().filter(|_| may_propose(&event, role)) {
                         let request = self.register_request(id);
                         let command = Command::new(command);
                         self.notify_raft(id, [Input::command(group, request, command)]);

@@ -61,7 +61,7 @@ impl Simulation {
         let replicas = replicas.map(|(&group, local)| ReplicaUsage {
             group,
             kind: local.kind,
-            is_leader: local.is_leader(),
+            role: local.raft_role(),
             applied: local.replica().applied_point(),
             size: local.replica().stored_size(),
         });

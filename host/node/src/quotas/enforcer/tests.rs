@@ -1,0 +1,66 @@
+//! Tests of the pass for a tenant with a live group and a deleted one.
+
+use super::*;
+use crate::placement::tests::cluster::Cluster;
+use quorate_catalog::{AccessChange, Change, LifecycleChange, Quotas};
+
+const LIVE: GroupId = GroupId(1);
+const MARK: QuotaEffect = QuotaEffect::SetFull(LIVE, true);
+
+fn leader(group: GroupId, plugin_bytes: u64) -> ReplicaUsage {
+    let applied = Arc::new(AppliedPoint::joining());
+    ReplicaUsage {
+        group,
+        kind: MachineKind::Store,
+        role: RoleChange { role: Role::Leader, term: applied.term, leader: None },
+        applied,
+        size: StoredSize { plugin_bytes, follows_entries: true, ..StoredSize::default() },
+    }
+}
+
+/// Returns the effects of some passes under a quota of 100 bytes.
+fn effects(passes: usize, live: ReplicaUsage, deleted_bytes: u64) -> Vec<QuotaEffect> {
+    let (mut cluster, name) = (Cluster::new(3, &[[1, 2, 3]; 2]), "acme".parse::<TenantName>().unwrap());
+    let quotas = Quotas { stored_bytes_max: Some(100), ..Quotas::default() };
+    cluster.apply(Change::Access(AccessChange::CreateTenant { name: name.clone() }));
+    cluster.apply(Change::Access(AccessChange::ChangeTenant {
+        name,
+        shares_plugins: None,
+        paused: None,
+        quotas: Some(quotas),
+    }));
+    cluster.apply(Change::Lifecycle(LifecycleChange::SetRetention { retention_ms: 60_000 }));
+    cluster.apply(Change::Lifecycle(LifecycleChange::SoftDelete("acme/g2".parse().unwrap())));
+    let tenant =
+        LocalTenant { replicas: vec![live, leader(GroupId(2), deleted_bytes)], ..LocalTenant::default() };
+    let (tenants, mut enforcer) =
+        (LocalTenants::from([("acme".to_owned(), tenant)]), QuotaEnforcer::default());
+    let pass = |_| {
+        let usage = enforcer.report(Duration::ZERO, &cluster.catalog, &tenants).unwrap().into_iter();
+        let shares = usage
+            .map(|(name, used)| (name, TenantShare { stored: used.stored, ..TenantShare::default() }))
+            .collect();
+        enforcer.enforce(Now::default(), &cluster.catalog, &tenants, Some(&shares))
+    };
+    (0..passes).flat_map(pass).collect()
+}
+
+#[test]
+fn deleted_group_delays_the_mark_only_by_its_own_size() {
+    assert!(matches!(effects(4, leader(LIVE, 90), 90)[..], [QuotaEffect::Evict(_)]));
+    assert!(effects(1, leader(LIVE, 110), 1).contains(&MARK));
+}
+
+#[test]
+fn outdated_size_purges_nothing() {
+    let mut live = leader(LIVE, 90);
+    live.size.is_outdated = true;
+    assert_eq!(effects(4, live, 90), [QuotaEffect::Measure(LIVE)]);
+}
+
+#[test]
+fn replaying_leader_neither_marks_its_group_nor_purges_another() {
+    let mut live = leader(LIVE, 110);
+    live.role.term += 1;
+    assert!(effects(6, live, 1).iter().all(|effect| *effect == QuotaEffect::SetFull(GroupId(2), true)));
+}
