@@ -24,7 +24,7 @@ use bytes::Bytes;
 use index::IntervalIndex;
 use quorate_replica::{
     ChangedKeys, Replica, ReplicaFault,
-    ports::{Outcome, TrapKind},
+    ports::{KeyRange, Outcome, TrapKind},
 };
 use quorate_types::{Caller, Route};
 use std::{
@@ -36,9 +36,11 @@ use std::{
 
 /// The minimum time between two runs of a query.
 pub const RERUN_INTERVAL: Duration = Duration::from_millis(100);
-/// Unless there is a backlog, reruns are collected for this long after a batch, because each batch starts an instance
+/// Unless there is a backlog, batches follow at this interval on average, because each batch starts an instance
 /// and flushes the group's write buffer.
 const BATCH_INTERVAL: Duration = Duration::from_millis(20);
+/// Batches may get this far ahead of that pace. Otherwise, one extra or late batch would delay many that follow.
+const BATCH_BURST: Duration = Duration::from_millis(100);
 const BATCH_QUERIES_MAX: usize = 512;
 /// While its group applies entries, a batch is followed by a pause of this multiple of its CPU time.
 const PAUSE_FACTOR: u32 = 3;
@@ -107,6 +109,15 @@ struct RunningBatch {
     changed: ChangedKeys,
 }
 
+impl RunningBatch {
+    /// Whether a key in `read` has changed since the batch began. The changed keys must be sorted.
+    fn has_missed(&self, read: &KeyRange) -> bool {
+        let ChangedKeys { keys, ranges, .. } = &self.changed;
+        keys.get(keys.partition_point(|key| *key < read.start)).is_some_and(|key| read.contains(key))
+            || ranges.iter().any(|range| range.contains(&read.start) || read.contains(&range.start))
+    }
+}
+
 /// A stale query's place in its lane. Of those that are due together, the one that ran least recently is first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Turn {
@@ -121,6 +132,8 @@ struct LaneState {
     running: Option<RunningBatch>,
     /// The start time and the applied index of the last finished batch.
     previous: (Duration, u64),
+    /// The start of the next batch, if the recent ones had kept to their interval.
+    paced_start: Duration,
     paused_until: Duration,
     /// The pause that the last batches have earned, and that has not passed yet, as of the given time.
     owed_pause: (Duration, Duration),
@@ -131,7 +144,8 @@ impl LaneState {
     fn next_start(&self) -> Option<Duration> {
         let (due, (previous_start, _)) =
             (self.stale.first().filter(|_| self.running.is_none())?.due, self.previous);
-        let start = if due <= previous_start { due } else { due.max(previous_start + BATCH_INTERVAL) };
+        let start =
+            if due <= previous_start { due } else { due.max(self.paced_start.saturating_sub(BATCH_BURST)) };
         Some(start.max(self.paused_until))
     }
 }
@@ -274,15 +288,16 @@ impl LiveQueries {
             batch.changed = ChangedKeys::default();
         }
         let (_, previous_applied) = std::mem::replace(&mut lane.previous, (batch.started, batch.applied));
+        lane.paced_start =
+            lane.paced_start.clamp(batch.started, batch.started + BATCH_BURST) + BATCH_INTERVAL;
         let pause =
             if batch.applied > previous_applied { report.cpu_time * PAUSE_FACTOR } else { Duration::ZERO };
         let (owed, since) = lane.owed_pause;
         let owed = (owed.saturating_sub(batch.started.saturating_sub(since)) + pause).min(PAUSE_MAX);
         lane.owed_pause = (owed, now);
         lane.paused_until = now + owed.saturating_sub(PAUSE_DEFERRED_MAX).max(report.retry_after);
-        let answers = report.runs.into_iter().filter_map(|run| self.accept(now, &batch, run)).collect();
-        self.invalidate(now, &batch.changed);
-        answers
+        batch.changed.keys.sort_unstable();
+        report.runs.into_iter().filter_map(|run| self.accept(now, &batch, run)).collect()
     }
 
     fn accept(&mut self, now: Duration, batch: &RunningBatch, run: Run) -> Option<LiveAnswer> {
@@ -313,7 +328,7 @@ impl LiveQueries {
         });
         if is_final {
             self.close(id);
-        } else if timed_out || batch.changed.is_all {
+        } else if timed_out || batch.changed.is_all || reads.iter().any(|read| batch.has_missed(&read.keys)) {
             self.mark_stale(now, id);
         } else {
             for read in reads {

@@ -205,4 +205,19 @@ fn queries_of_a_costly_user_wait_for_the_debt_and_then_block_nobody() {
     );
     host.submit("add k0 1");
     assert_eq!(host.step(0, |_| {})[0].outcome, Outcome::Reply("1".into()), "the slow batch still runs");
+    (1..=100).for_each(|id| host.live.close(LiveId(id)));
+    host.live.finish(host.now, Lane::Slow, BatchReport::default());
+    assert!(matches!(host.poll(), LiveStep::Idle), "the other lane has already seen the change");
+}
+
+#[test]
+fn batches_are_paced_only_after_a_burst() {
+    let mut host = Host::new(MachineKind::Store, 8);
+    host.step(0, |_| {});
+    host.now += RERUN_INTERVAL;
+    for (id, delay_ms) in (0..).zip([0, 0, 0, 0, 0, 0, 14, 19]) {
+        host.now += Duration::from_millis(1);
+        host.live.set_caller(host.now, LiveId(id), None);
+        host.step(delay_ms, |report| assert_eq!(report.runs.len(), 1));
+    }
 }

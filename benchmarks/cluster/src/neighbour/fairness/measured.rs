@@ -13,7 +13,7 @@ use tokio::{
 };
 
 /// One user would provide too few samples, because a live query runs at most every 100 ms.
-const USERS: usize = 8;
+const USERS: u32 = 8;
 /// The first user's counter, which the careless user's queries read.
 pub(super) const SHARED_COUNTER: &str = "user-0";
 /// The time between the commands of successive users. It exceeds the 20 ms for which a node collects reruns, which would
@@ -34,7 +34,7 @@ pub(super) struct MeasuredUsers {
 }
 
 impl MeasuredUsers {
-    /// Returns once every live query has its first answer.
+    /// Returns once every live query has its first answer, and may run again.
     pub(super) async fn connect(cluster: &Cluster) -> Self {
         let (mut users, mut readers) = (Vec::new(), JoinSet::new());
         for name in (0..USERS).map(|number| format!("user-{number}")) {
@@ -49,6 +49,7 @@ impl MeasuredUsers {
             });
             users.push((user, call("increment", &arguments), answers));
         }
+        sleep_until(Instant::now() + INTERVAL * USERS).await;
         Self { users, _readers: readers }
     }
 
