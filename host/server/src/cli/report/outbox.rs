@@ -135,12 +135,40 @@ impl Report for OutboxHeld {
 /// The output of `--drop`.
 #[derive(Debug, Serialize)]
 pub(crate) struct MessagesDropped {
-    pub(crate) name: String,
-    pub(crate) destination: String,
+    name: String,
+    destination: String,
+    /// The number of messages just before the drop; `None` if it is not known.
+    messages: Option<u64>,
+    other_destinations: Vec<String>,
+}
+
+impl MessagesDropped {
+    pub(crate) fn new(name: String, destination: String, before: &v1::GetOutboxResponse) -> Self {
+        let (dropped, others): (Vec<_>, Vec<_>) =
+            before.backlogs.iter().partition(|backlog| backlog.destination == destination);
+        let is_exact = before.missing.is_empty() && before.omitted_backlogs == 0 && !before.resharding;
+        Self {
+            name,
+            destination,
+            messages: is_exact.then(|| dropped.iter().map(|backlog| backlog.messages).sum()),
+            other_destinations: others.iter().map(|backlog| backlog.destination.clone()).collect(),
+        }
+    }
 }
 
 impl Report for MessagesDropped {
     fn human(&self) -> String {
-        format!("dropped any pending messages from {} to {}", self.name, self.destination)
+        let Self { name, destination, messages, other_destinations } = self;
+        let result = match *messages {
+            Some(0) => format!("nothing matched: {name} had no pending messages to {destination}"),
+            Some(messages) => {
+                format!("dropped {} from {name} to {destination}", count(messages, "message", "messages"))
+            }
+            None => format!("dropped any pending messages from {name} to {destination}"),
+        };
+        if other_destinations.is_empty() {
+            return result;
+        }
+        format!("{result}\nmessages are still pending to {}", other_destinations.join(", "))
     }
 }

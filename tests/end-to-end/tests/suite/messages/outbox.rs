@@ -135,3 +135,24 @@ async fn invalid_and_unconfirmed_requests_are_refused() {
     let refused = cluster.client(config).expect("valid addresses").drop_messages(request).await;
     assert_eq!(refused.expect_err("it is not confirmed").reason, reason::INVALID_ARGUMENT);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn drop_refuses_a_misspelled_destination_but_can_be_repeated() {
+    let cluster = cluster(1).await;
+    create_bank(&cluster, "from", "");
+    for command in ["open a 10", "transfer a endpoint:pay a 1", "transfer a nowhere a 2"] {
+        submit(&cluster, "from", command).await;
+    }
+    let drop_to = |to: &str| run(&cluster, &format!("group outbox test/from --drop {to} --accept-loss"));
+    for (wrong, right) in [("pay", "endpoint:pay"), ("test/pay", "endpoint:pay"), ("test/nowhere", "nowhere")]
+    {
+        assert_fails(&drop_to(wrong), &format!("--drop {right} "));
+    }
+    create_bank(&cluster, "pay", "");
+    assert_eq!(drop_to("pay").code, 0, "the group may have had messages");
+    assert!(drop_to("endpoint:pay").stdout.starts_with("dropped 1 message from"));
+    expect_account(&cluster, "from", "a", "7 2 1").await;
+    let repeated = drop_to("endpoint:pay");
+    let expected = "nothing matched: test/from had no pending messages to endpoint:pay\nmessages are still pending to nowhere";
+    assert_eq!((repeated.code, repeated.stdout.trim()), (0, expected));
+}
