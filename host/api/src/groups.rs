@@ -124,7 +124,9 @@ service!(
             request: Request<v1::UndeleteGroupRequest>,
         ) -> Result<Response<v1::UndeleteGroupResponse>, Status> {
             self.handle(request, |request, deadline| async move {
-                let group = self.node.groups.undelete(validate::name("name", &request.name)?, deadline).await?;
+                let name = validate::name("name", &request.name)?;
+                self.node.storage_admission.admit_undelete(&name, deadline).await?;
+                let group = self.node.groups.undelete(name, deadline).await?;
                 Ok(v1::UndeleteGroupResponse { group: Some(convert::group(&group)) })
             })
             .await

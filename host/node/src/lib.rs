@@ -33,6 +33,7 @@ pub mod quotas;
 mod refusals;
 pub mod requests;
 pub mod resharding;
+pub mod storage_admission;
 pub mod watching;
 
 pub use admission::{admit_peer, recognize_peer};

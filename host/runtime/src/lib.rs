@@ -61,6 +61,7 @@ mod resharding;
 mod routing;
 mod snapshot_source;
 mod start;
+mod storage_admission;
 #[cfg(test)]
 mod tests;
 mod thread_priority;
@@ -110,6 +111,7 @@ pub use requests::{
 };
 pub use routing::{Destination, Routing};
 pub use start::{RunningNode, StartError};
+pub use storage_admission::StorageAdmission;
 pub use thread_priority::configure_tokio_workers;
 pub use traces::{Span, Traces, current_trace, in_trace};
 pub use versions::{Verification, Versions};

@@ -20,6 +20,7 @@ use crate::{
     ranges::Ranges,
     requests::Requests,
     routing::Routing,
+    storage_admission::StorageAdmission,
     traces::Traces,
     versions::Versions,
     watches::Watches,
@@ -51,6 +52,8 @@ pub struct Node {
     pub endpoints: Arc<Endpoints>,
     /// Creates groups by restoring a backup or by forking (copying) another group.
     pub imports: Imports,
+    /// Checks the storage quota for imported and undeleted groups.
+    pub storage_admission: Arc<StorageAdmission>,
     /// Exports of groups, logs and plugins.
     pub backups: Backups,
     /// Changes the membership of groups.
@@ -96,6 +99,7 @@ crate::thread_safety::impl_send_sync!(Node {
     endpoints,
     backups,
     imports,
+    storage_admission,
     members,
     leadership,
     placement,

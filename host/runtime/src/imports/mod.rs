@@ -15,6 +15,7 @@ use crate::{
     groups::{Groups, REPLICAS_DEFAULT, Reservation},
     quotas::TenantQuotas,
     requests::Requests,
+    storage_admission::StorageAdmission,
     thread_priority::{Priority, lower_own_priority},
     view::{CreateGroup, GroupView},
 };
@@ -70,6 +71,7 @@ pub struct Imports {
     pub(crate) background: Arc<Background>,
     pub(crate) engine: Engine,
     pub(crate) active_uploads: upload::ActiveUploads,
+    pub(crate) storage_admission: Arc<StorageAdmission>,
 }
 
 impl Imports {
@@ -113,8 +115,8 @@ impl Imports {
     /// Idempotent.
     ///
     /// # Errors
-    /// If the import is unknown or not on this node, the plugin cannot load the state, or the name has been
-    /// taken.
+    /// If the import is unknown or not on this node, the plugin cannot load the state, the storage quota is
+    /// used up, or the name has been taken.
     pub async fn finish(&self, name: &GroupName, deadline: Deadline) -> Result<ImportProgress, RequestError> {
         let wait_deadline = deadline.at_most(FINISH_WAIT_MAX);
         loop {
@@ -131,6 +133,7 @@ impl Imports {
                         replaced: None,
                     });
                 }
+                self.storage_admission.admit_import(&group).await?;
                 let finish = Change::Lifecycle(LifecycleChange::FinishImport(name.clone()));
                 let group = self.catalog.change_group(finish, deadline).await?;
                 tracing::info!(group = %group.name, id = %group.id, "import finished");

@@ -161,7 +161,9 @@ impl Resharders {
             })
             .collect();
         let state = leader.applied.range.as_deref().map(Into::into);
-        Ok(RangeReply { state, outbox_held: outbox.is_held(), backlogs, ..RangeReply::default() })
+        // Only this call serves every kind of group without waking it, so it also reports the size for quotas.
+        let bytes = replica.progress().size.total_bytes();
+        Ok(RangeReply { state, bytes, outbox_held: outbox.is_held(), backlogs, ..RangeReply::default() })
     }
 
     async fn inherit(

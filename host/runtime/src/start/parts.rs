@@ -29,6 +29,7 @@ use crate::{
     requests::{Requests, Router},
     resharding::Resharders,
     routing::Routing,
+    storage_admission::StorageAdmission,
     versions::{VerificationQueue, Versions},
     watches::Watches,
 };
@@ -226,6 +227,13 @@ impl SharedHandles {
             registry.clone(),
             self.live_config.clone(),
         ));
+        let storage_admission = Arc::new(StorageAdmission {
+            cluster: cluster.clone(),
+            catalog: catalog.clone(),
+            registry: registry.clone(),
+            resharders: resharders.clone(),
+            deletions: Default::default(),
+        });
         let reports =
             Arc::new(SurveyResponder::new(leadership.clone(), self.background.clone(), tasks.clone()));
         let placement = Arc::new(Placement::new(PlacementHandles {
@@ -307,7 +315,9 @@ impl SharedHandles {
                 directory: directory.clone(),
                 background: self.background.clone(),
                 active_uploads: Default::default(),
+                storage_admission: storage_admission.clone(),
             },
+            storage_admission,
             groups,
             backups: Backups {
                 transfers: Arc::new(TransferPool::new(self.live_config.clone(), self.background.clone())),

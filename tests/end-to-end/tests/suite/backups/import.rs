@@ -168,3 +168,33 @@ async fn an_invalid_state_is_refused_and_replaces_nothing() {
     replace_by_import(&fixture, "test/pairs", large, &[], 0).await.expect("a valid state");
     assert!(fixture.json("group snapshot test/pairs")["size_bytes"].as_u64() > Some(2_100_000));
 }
+
+/// Both uploads begin with a usage of zero, as they also would after an election in the catalog.
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_imports_cannot_share_the_same_free_storage() {
+    let fixture = Fixture::start(1).await.with_groups().await;
+    fixture.cluster.create("other", "kv").await;
+    fixture.ok("tenant create test");
+    fixture.ok("tenant quota test --stored-bytes 30000");
+    let client = Client::connect(fixture.cluster.addresses()).await.expect("a client");
+    let mut uploads = Vec::new();
+    for group in ["test/pairs", "test/other"] {
+        let (address, header) = begin_import(&fixture, &client, group).await.expect("an import");
+        let name = header.name.clone();
+        uploads.push((address, name, client.upload_state_at(address, header).await.expect("an upload")));
+    }
+    let mut results = Vec::new();
+    for (address, name, mut upload) in uploads {
+        let import = async {
+            upload.send(pairs(&[b"x", &vec![7; 25_000]]).into()).await?;
+            upload.finish().await?;
+            wait::until("the import ends", async || match client.finish_import_at(address, &name).await {
+                Ok(progress) if !progress.is_finished => Err(progress.waits_for),
+                result => Ok(result),
+            })
+            .await
+        };
+        results.push(import.await.err().map(|error| error.reason.clone()));
+    }
+    assert_eq!(results, [None, Some("QUOTA_EXCEEDED".to_owned())]);
+}

@@ -1,0 +1,129 @@
+//! Checks the storage quota before an imported or undeleted group enters service.
+//!
+//! The sizes come from the groups' leaders. The usage on the catalog's leader is a second old, includes deleted groups,
+//! and starts from zero after an election.
+
+use crate::{
+    Deadline, RequestError,
+    catalog::Catalog,
+    cluster::{Cluster, JoinState},
+    replicas::Registry,
+    resharding::Resharders,
+};
+use futures::{StreamExt, stream};
+use quorate_catalog::{CatalogReply, Change, Group, LifecycleChange};
+use quorate_node::storage_admission::{Occupants, UsageAtDeletion, is_negligible};
+use quorate_proto::peer::v1::range_request::Ask;
+use quorate_types::{GroupId, GroupName};
+use std::{sync::Arc, time::Duration};
+use tokio::sync::Mutex;
+use tokio_util::sync::CancellationToken;
+
+/// The maximum number of leaders that one measurement calls concurrently.
+const CALLS_MAX: usize = 32;
+/// The time allowed for one measurement. It ignores the request's deadline, which could otherwise hide groups.
+const MEASUREMENT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Admits groups that already have a state.
+pub struct StorageAdmission {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) registry: Arc<Registry>,
+    pub(crate) resharders: Arc<Resharders>,
+    /// Locked during a measurement, so that an undeletion waits for it.
+    pub(crate) deletions: Mutex<UsageAtDeletion>,
+}
+
+crate::thread_safety::impl_send_sync!(StorageAdmission { cluster, catalog, registry, resharders, deletions });
+
+impl StorageAdmission {
+    /// Measures a tenant whenever it deletes a group, until the node stops.
+    pub(crate) async fn run(self: Arc<Self>, stopping: CancellationToken) {
+        let follow = async {
+            // A joining node has no replica of the catalog yet.
+            let _ = self.cluster.join_state.subscribe().wait_for(|state| *state == JoinState::Joined).await;
+            let applied =
+                self.registry.get(GroupId::CATALOG).map(|catalog| catalog.shared.applied.subscribe());
+            let Some(mut applied) = applied else { return };
+            while applied.changed().await.is_ok() {
+                self.measure_deletions().await;
+            }
+        };
+        stopping.run_until_cancelled(follow).await;
+    }
+
+    async fn measure_deletions(&self) {
+        let mut deletions = self.deletions.lock().await;
+        for (tenant, groups) in deletions.take_unmeasured(&self.cluster.catalog_state()) {
+            deletions.record(tenant, self.stored_bytes(groups).await);
+        }
+    }
+
+    /// Checks whether a deleted group may return to service.
+    ///
+    /// # Errors
+    /// If its tenant has used the group's space since the deletion.
+    pub async fn admit_undelete(&self, name: &GroupName, deadline: Deadline) -> Result<(), RequestError> {
+        let Some(quota_bytes) = self.quota_bytes(name) else { return Ok(()) };
+        let change = Change::Lifecycle(LifecycleChange::Undelete(name.clone()));
+        // This refreshes a stale catalog. The undeletion itself reports any other obstacle.
+        let _ = self.catalog.check(&change, deadline).await;
+        let Ok(CatalogReply::Group(group)) = self.catalog.dry_run(&self.catalog.command_for(change)) else {
+            return Ok(());
+        };
+        self.measure_deletions().await;
+        let bytes_max = self.deletions.lock().await.bytes_max(name.tenant(), quota_bytes);
+        let advice = "; raise the quota or delete data now, because deleted groups are purged within seconds while \
+                      their tenant exceeds it";
+        self.admit(&group, quota_bytes, bytes_max, advice).await
+    }
+
+    /// Checks whether a complete import may get its name. Its upload did not see concurrent ones.
+    pub(crate) async fn admit_import(&self, group: &Group) -> Result<(), RequestError> {
+        let Some(quota_bytes) = self.quota_bytes(&group.name) else { return Ok(()) };
+        self.admit(group, quota_bytes, quota_bytes, "").await
+    }
+
+    async fn admit(
+        &self,
+        group: &Group,
+        quota_bytes: u64,
+        bytes_max: u64,
+        advice: &str,
+    ) -> Result<(), RequestError> {
+        let Occupants { entering, others } = Occupants::new(&self.cluster.catalog_state(), group);
+        let bytes = self.stored_bytes(entering).await;
+        if is_negligible(bytes, quota_bytes) {
+            return Ok(());
+        }
+        let total = bytes.saturating_add(self.stored_bytes(others).await);
+        if total <= bytes_max {
+            return Ok(());
+        }
+        let (name, tenant) = (group.name.base(), group.name.tenant());
+        let detail = format!(
+            "with {name}, tenant {tenant} would store {total} bytes, but its quota is {quota_bytes}{advice}"
+        );
+        Err(RequestError::QuotaExceeded { quota: "stored_bytes".to_owned(), max: Some(quota_bytes), detail })
+    }
+
+    fn quota_bytes(&self, name: &GroupName) -> Option<u64> {
+        self.cluster.catalog_state().access().tenant(name.tenant())?.quotas.stored_bytes_max
+    }
+
+    /// Sums up the sizes of `groups`. A local replica stands in for a leader that does not respond. Without one, the
+    /// group is left out, so that an outage cannot prevent a restore.
+    async fn stored_bytes(&self, groups: Vec<GroupId>) -> u64 {
+        let deadline = Deadline::after(MEASUREMENT_TIMEOUT);
+        let measure = |group| async move {
+            match self.resharders.call(group, Ask::Outbox(true), deadline).await {
+                Ok(reply) => reply.bytes,
+                Err(_) => {
+                    self.registry.get(group).map_or(0, |replica| replica.shared.progress().size.total_bytes())
+                }
+            }
+        };
+        let sizes: Vec<u64> = stream::iter(groups).map(measure).buffer_unordered(CALLS_MAX).collect().await;
+        sizes.into_iter().fold(0, u64::saturating_add)
+    }
+}
