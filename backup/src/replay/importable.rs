@@ -121,6 +121,18 @@ impl ImportableState {
         }
     }
 
+    /// Returns the size of the whole state, in bytes. An unchanged base is not downloaded.
+    pub(crate) async fn measure(mut self) -> Result<u64, BackupError> {
+        if matches!(self.source, StateSource::Archive(_)) && self.filter.is_none() {
+            return Ok(self.bytes_estimate);
+        }
+        let mut bytes = 0;
+        while let Some(chunk) = self.next_chunk().await? {
+            bytes += chunk.len() as u64;
+        }
+        Ok(bytes)
+    }
+
     /// Returns up to 1 MiB of the state, or `None` at the end. Not cancel safe.
     ///
     /// # Errors

@@ -175,7 +175,7 @@ impl Restorer {
             Selection::Sharded(points) => return self.import_sharded(archive, plan, points).await,
         };
         let (mut restored, mut plugins) = (RestoredGroup::default(), self.plugins.lock().await);
-        let state = self.cancellable(self.load_state(archive, point, false)).await?;
+        let mut state = self.cancellable(self.load_state(archive, point, false)).await?;
         // A backup service keeps archiving a group briefly before it learns that the group is sharded.
         if state.summary.range.as_ref().is_some_and(|range| !range.bounds.is_all()) {
             let message = format!(
@@ -201,6 +201,9 @@ impl Restorer {
         restored.warnings.extend(rollback_warning(&previous, &response.previous_plugins));
         let mut import = Import::new(&self.client, &self.progress, require_group(response.group)?);
         let transfer = async {
+            if plugins.senders.contains(&state.summary.plugin) {
+                self.replaced_outbox(plan).await?.apply(plan, &mut state, &mut restored.warnings);
+            }
             let address = self.upload(&mut import, plan, point, state, &mut restored).await?;
             drop(plugins);
             import.finish(&address).await
@@ -234,7 +237,7 @@ impl Restorer {
     ) -> Result<String, BackupError> {
         state.summary.tables.messages =
             self.inherit_messages(plan, point, &state.summary.tables.messages).await?;
-        let Inherited { tables, filter, counts } = retained::encode(
+        let Inherited { tables, filter, counts, .. } = retained::encode(
             &mem::take(&mut state.summary.tables),
             &self.options.settings,
             !plan.is_forked_copy,

@@ -56,7 +56,8 @@ pub(super) fn warnings(
         };
         if source.outbox.backlogs().any(|backlog| own_group(backlog.destination).is_none()) {
             let warning = if is_same_tenant {
-                "pending HTTP calls and messages to other tenants are outside the consistent cut, and are sent again"
+                "pending HTTP calls and messages to other tenants are outside the consistent cut, and are sent again, \
+                 even if they were dropped after the backup"
             } else {
                 "the copy does not deliver pending messages whose destination has a tenant or is an endpoint; they \
                  get the outcome `unknown`"
@@ -103,7 +104,8 @@ fn repeated_calls_warning(plan: &GroupPlan, point: &RestorePoint) -> String {
     let risk = if *name == source {
         format!(
             "those made after the restored point can be made again, with new idempotency keys unless the plugin sets \
-             its own; an admin can stop further calls with `quorate group outbox {name} --hold`"
+             its own; to prevent that, keep the gateways stopped while the groups run, and drop the calls that \
+             `quorate group outbox {name}` lists until no repeated message or timer is left; a hold only postpones them"
         )
     } else if name.tenant() == source.tenant() {
         "once released, the copy can repeat those of its source, with new idempotency keys unless the plugin sets its own".to_owned()
@@ -120,8 +122,8 @@ impl Restorer {
         if !self.options.paused {
             self.calls_warning.call_once(|| {
                 self.progress.warn(format!(
-                    "{} can repeat HTTP calls as soon as it runs; to review them first, interrupt this command, and \
-                     repeat it with --paused",
+                    "{} can repeat HTTP calls as soon as it runs; to review them first, interrupt this command, stop \
+                     the gateways of its endpoints, and repeat it",
                     plan.name
                 ));
             });

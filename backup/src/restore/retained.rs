@@ -31,6 +31,8 @@ pub(super) struct Inherited {
     /// Removes the omitted rows from the state, if they are on disk.
     pub(super) filter: Option<RowFilter>,
     pub(super) counts: RetainedCounts,
+    /// The storage that the tables occupy apart from the state.
+    pub(super) stored_bytes: u64,
 }
 
 /// Returns the source's settings, with any limit raised that the stored events or keys exceed. That happens
@@ -88,5 +90,6 @@ pub(super) fn encode(
         tables: tables.export(keeps_consumers),
         filter: RowFilter::new(source, &tables),
         counts: retained,
+        stored_bytes: if tables.is_on_disk() { tables.messages.bytes() } else { tables.retained_bytes() },
     }
 }

@@ -60,8 +60,9 @@ impl Restorer {
     /// consistent cut, and stay paused until all of them exist.
     ///
     /// # Errors
-    /// Fails without changing the cluster if a name is in use or the archive does not cover a group, unless
-    /// [`ScopeRequest::partial`] is set. Also fails if the cluster refuses the tenants or the tokens.
+    /// Fails without changing the cluster if a name is in use, the archive does not cover a group, or the replacements
+    /// exceed a quota, unless [`ScopeRequest::partial`] is set. Also fails if the cluster refuses the tenants or the
+    /// tokens.
     pub async fn restore_scope(
         self,
         archive: &Archive,
@@ -82,10 +83,14 @@ impl Restorer {
         }
         let concurrency = if self.options.replace && plan.access.has_group_quota { 1 } else { IMPORTS_MAX };
         self.import_all(archive, plan.groups, concurrency, &mut report).await;
-        for start in plan.starts {
+        let mut stranded = Vec::new();
+        for mut start in plan.starts {
+            stranded.append(&mut start.stranded);
             self.start_jointly(start, &mut report).await;
         }
         self.restore_quotas(plan.access, &mut report).await;
+        // These groups are complete, so they must not defer the quotas.
+        report.failed.append(&mut stranded);
         if let Some(settings) = plan.settings {
             self.restore_settings(settings, &mut report).await;
         }
@@ -176,6 +181,7 @@ impl Restorer {
         let earlier_failures = report.failed.len();
         let tenants = self.select_groups(archive, inventory, catalog, request, report).await?;
         let sending = self.tenants_using_messages(if self.options.replace { &listed } else { &[] }).await;
+        let records = self.client.list_tenants(None).await?;
         let (mut all_plans, mut starts) = (Vec::new(), Vec::new());
         for (tenant, selected) in tenants {
             let live_use = sending.get(&*tenant).copied();
@@ -207,6 +213,13 @@ impl Restorer {
                     _ => plans.push(plan),
                 }
             }
+            if self.options.replace
+                && let Some(record) = records.iter().find(|record| record.name == tenant)
+                && let Err(error) = Box::pin(self.check_quotas(archive, record, &plans, &existing)).await
+            {
+                report.failed.push((tenant, error));
+                continue;
+            }
             if live_use == Some(MessageUse::Possible) && !skipped.is_empty() {
                 report.warnings.push(format!(
                     "a group of {tenant} did not report whether it uses messages; if it does, the skipped groups may \
@@ -217,6 +230,7 @@ impl Restorer {
             let mut start = JointStart::plan(&mut plans, &skipped, replaces_senders, &mut report.warnings);
             if uses_messages {
                 start.add_failed(&tenant, &report.failed[earlier_failures..]);
+                start.stranded = self.find_stranded(&tenant, &start, &skipped).await?;
             }
             starts.push(start);
             all_plans.append(&mut plans);

@@ -21,6 +21,7 @@ use quorate_proto::{
     v1::{BeginShardedImportRequest, Bounds, ImportedRange},
 };
 use std::collections::BTreeSet;
+use tokio::sync::OnceCell;
 
 impl Restorer {
     pub(super) async fn import_sharded(
@@ -40,13 +41,17 @@ impl Restorer {
         restored.warnings.extend(rollback_warning(&previous, &response.previous_plugins));
         let mut group_import = Import::new(&self.client, &self.progress, require_group(response.group)?);
         let transfer = async {
-            let mut uploads = Vec::new();
+            let (mut uploads, replaced) = (Vec::new(), OnceCell::new());
             for (group, (point, cut_range)) in response.ranges.into_iter().zip(ranges) {
                 let mut import = Import::new(&self.client, &self.progress, group);
-                let state = tokio::select! {
+                let mut state = tokio::select! {
                     state = self.range_state(archive, point, cut_range) => state?,
                     never = import.keep_alive() => match never {},
                 };
+                if plugins.senders.contains(&state.summary.plugin) {
+                    let outbox = replaced.get_or_try_init(|| self.replaced_outbox(plan)).await?;
+                    outbox.apply(plan, &mut state, &mut restored.warnings);
+                }
                 uploads.push((self.upload(&mut import, plan, point, state, &mut restored).await?, import));
             }
             drop(plugins);

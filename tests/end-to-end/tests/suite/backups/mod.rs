@@ -8,6 +8,7 @@ mod faults;
 mod fork;
 mod import;
 mod manual;
+mod quotas;
 mod recovery;
 mod replay;
 mod restore;

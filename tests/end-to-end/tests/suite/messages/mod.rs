@@ -6,6 +6,7 @@ mod demo;
 mod endpoints;
 mod grants;
 mod outbox;
+mod safe_restores;
 mod scripts;
 mod stale_leaders;
 

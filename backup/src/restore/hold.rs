@@ -1,0 +1,64 @@
+//! Carries the hold of a replaced group's outbox over to the new group.
+
+use super::{Restorer, group::GroupPlan};
+use crate::{Result, replay::ImportableState};
+use quorate_proto::reason;
+use quorate_types::Level;
+use std::{mem, time::Duration};
+use tokio::time::{Instant, sleep};
+
+/// How long a replaced group may take to report its hold, which covers an election.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// What is known about the outbox of the group that an import replaces.
+#[derive(Clone, Copy)]
+pub(super) enum ReplacedOutbox {
+    /// The outbox is released, or no group is replaced.
+    NotHeld,
+    Held,
+    Unknown,
+}
+
+impl ReplacedOutbox {
+    /// Holds the new outbox unless the old one is known to be released, because a call cannot be taken back.
+    pub(super) fn apply(self, plan: &GroupPlan, state: &mut ImportableState, warnings: &mut Vec<String>) {
+        let cause = match self {
+            Self::NotHeld => return,
+            Self::Held => "that of the replaced group was",
+            Self::Unknown => "the replaced group did not report whether its own was",
+        };
+        let messages = &mut state.summary.tables.messages;
+        if !messages.outbox.is_held() {
+            *messages = mem::take(messages).held();
+            warnings.push(format!(
+                "the outbox is held, because {cause}; to let the group send, run `quorate group outbox {} --release`",
+                plan.name
+            ));
+        }
+    }
+}
+
+impl Restorer {
+    /// Asks the replaced group about its hold. Call it after the import has begun, when a new cluster has reached its
+    /// level.
+    pub(super) async fn replaced_outbox(&self, plan: &GroupPlan) -> Result<ReplacedOutbox> {
+        if !self.options.replace
+            || *self.level.get_or_try_init(|| self.read_level(plan.name.tenant())).await? < Level::RELEASE_0_4
+        {
+            return Ok(ReplacedOutbox::NotHeld);
+        }
+        let started_at = Instant::now();
+        while started_at.elapsed() < RESPONSE_TIMEOUT {
+            match self.client.outbox(&plan.name.to_string()).await {
+                Ok(outbox) if outbox.held_ranges > 0 => return Ok(ReplacedOutbox::Held),
+                // A confirmed hold has reached every range.
+                Ok(outbox) if outbox.ranges > 0 => return Ok(ReplacedOutbox::NotHeld),
+                Ok(_) => sleep(POLL_INTERVAL).await,
+                Err(error) if error.reason == reason::GROUP_NOT_FOUND => return Ok(ReplacedOutbox::NotHeld),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(ReplacedOutbox::Unknown)
+    }
+}

@@ -1,0 +1,109 @@
+//! Checks that all groups of a tenant fit into its quotas, before the first one is replaced.
+//!
+//! The cluster checks each import on its own. A refusal midway would leave the groups at different times, and paused.
+
+use super::{Restorer, group::GroupPlan, retained, selection::Selection};
+use crate::{BackupError, Result, archive::Archive, limits};
+use quorate_client::{Group, Quotas, Tenant};
+use quorate_proto::errors;
+use quorate_types::GroupLimits;
+use std::collections::HashMap;
+
+/// The suggested storage quota has `1 / HEADROOM_DIVISOR` of headroom, because the live groups keep growing.
+const HEADROOM_DIVISOR: u64 = 10;
+
+impl Restorer {
+    /// `existing` has the groups in service, or their ranges, by name.
+    pub(super) async fn check_quotas(
+        &self,
+        archive: &Archive,
+        tenant: &Tenant,
+        plans: &[GroupPlan],
+        existing: &HashMap<&str, Vec<&Group>>,
+    ) -> Result<()> {
+        let (name, quotas) = (&tenant.name, tenant.quotas.clone().unwrap_or_default());
+        if let Some(max) = quotas.groups_max {
+            let needed = peak_group_count(name, plans, existing);
+            if needed > max {
+                let message =
+                    format!("the restore needs {needed} groups and ranges, but tenant {name} may have {max}");
+                return Err(BackupError::new(errors::QUOTA_EXCEEDED, message).with_remedy(format!(
+                    "delete other groups, or as a cluster admin, run \
+                 `quorate tenant quota {name} --update --groups {needed}`"
+                )));
+            }
+        }
+        if quotas.stored_bytes_max.is_none() && quotas.limits_max.is_empty() {
+            return Ok(());
+        }
+        let mut added: u64 = 0;
+        for plan in plans {
+            added = added.saturating_add(self.measure_within_caps(archive, plan, &quotas).await?);
+        }
+        let used = tenant.stored_bytes.unwrap_or_default();
+        let needed = used.saturating_add(added);
+        let Some(max) = quotas.stored_bytes_max.filter(|max| added > 0 && needed > *max) else {
+            return Ok(());
+        };
+        let message = format!(
+            "the restore adds {added} bytes to the {used} that tenant {name} stores, but its quota is {max}"
+        );
+        Err(BackupError::new(errors::QUOTA_EXCEEDED, message)
+            .with_cause("deleted and replaced groups count until they are purged")
+            .with_remedy(format!(
+                "purge deleted groups, or as a cluster admin, run \
+                 `quorate tenant quota {name} --update --stored-bytes {}`",
+                needed.saturating_add(needed / HEADROOM_DIVISOR)
+            )))
+    }
+
+    /// Returns the bytes that a new group will store. Fails if its limits exceed the tenant's caps.
+    async fn measure_within_caps(&self, archive: &Archive, plan: &GroupPlan, quotas: &Quotas) -> Result<u64> {
+        let points: Vec<_> = match &plan.selection {
+            Selection::Single(point) => vec![(&**point, false)],
+            Selection::Sharded(points) => {
+                points.ranges.iter().map(|(point, range)| (point, range.returns_outgoing)).collect()
+            }
+        };
+        let (overrides, mut total) = (&self.options.settings, 0_u64);
+        for (point, returns_outgoing) in points {
+            let mut bytes = point.base.state_bytes;
+            // The import falls back to an older base, or reports the damage.
+            if let Ok(mut state) = self.load_state(archive, point, returns_outgoing).await {
+                let (tables, settings) = (&state.summary.tables, &state.summary.settings);
+                let settings = retained::raise_exceeded_limits(tables, settings, overrides, &mut Vec::new());
+                check_caps(plan, &limits::apply_overrides(&settings, overrides)?.limits, quotas)?;
+                let inherited = retained::encode(tables, overrides, true, &mut Vec::new());
+                state.filter = inherited.filter;
+                bytes = state.measure().await.unwrap_or(bytes).saturating_add(inherited.stored_bytes);
+            }
+            total = total.saturating_add(bytes);
+        }
+        Ok(total)
+    }
+}
+
+/// Returns the most groups and ranges that the tenant has after any of the imports, which run in order.
+fn peak_group_count(tenant: &str, plans: &[GroupPlan], existing: &HashMap<&str, Vec<&Group>>) -> u64 {
+    let own = existing.iter().filter(|(name, _)| name.split('/').next() == Some(tenant));
+    let (mut count, mut peak) = (own.map(|(_, ranges)| ranges.len()).sum::<usize>(), 0);
+    for plan in plans {
+        let replaced = existing.get(&*plan.name.to_string()).map_or(0, Vec::len);
+        count = count.saturating_sub(replaced) + plan.selection.points().len();
+        peak = peak.max(count);
+    }
+    peak as u64
+}
+
+fn check_caps(plan: &GroupPlan, limits: &GroupLimits, quotas: &Quotas) -> Result<()> {
+    for cap in &quotas.limits_max {
+        let (limit, max, value) = (&cap.name, cap.max, limits.get(&cap.name).unwrap_or_default());
+        let applies = limit != "event_retention_bytes_max" || limits.event_retention_ms > 0;
+        if applies && value > max {
+            let message = format!("{} has {limit}={value}, but its tenant may have at most {max}", plan.name);
+            return Err(BackupError::new(errors::QUOTA_EXCEEDED, message)
+                .with_remedy(format!("add `--limit {limit}={max}`, or have a cluster admin raise the cap")));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,72 @@
+//! Tests of restores and undeletions under a tenant's quotas.
+
+use super::Fixture;
+use quorate_client::{ClientConfig, reason};
+use quorate_end_to_end::wait;
+
+const GROUP_BYTES: u64 = 25_000;
+
+/// Starts a tenant that has room for one filled group.
+async fn tenant() -> Fixture {
+    let fixture = Fixture::start(1).await.with_groups().await;
+    fixture.ok("tenant create test");
+    fixture.ok("tenant quota test --stored-bytes 30000");
+    fixture
+}
+
+fn fill(fixture: &Fixture, group: &str) {
+    let value: String = (0..GROUP_BYTES).map(|_| 'x').collect();
+    fixture.ok(&format!("submit test/{group} 'put large {value}'"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tenant_is_replaced_only_if_all_groups_fit() {
+    let fixture = tenant().await;
+    fill(&fixture, "pairs");
+    fixture.ok("backup create ARCHIVE --tenant test");
+    let client = fixture.cluster.client(ClientConfig::default()).expect("a client");
+    wait::until("the usage is reported", async || {
+        let bytes = client.list_tenants(None).await.map_err(|error| error.to_string())?[0].stored_bytes;
+        (bytes >= Some(GROUP_BYTES)).then_some(()).ok_or(format!("{bytes:?}"))
+    })
+    .await;
+    let refusal = |restore: &str| {
+        let error = fixture.fails(restore, reason::QUOTA_EXCEEDED);
+        assert_eq!(fixture.json("group describe test/count")["id"], 2, "{error}");
+        error.split('`').nth(1).expect("a remedy").trim_start_matches("quorate ").to_owned()
+    };
+    let restore = "backup restore ARCHIVE --tenant test --replace";
+    fixture.ok("tenant quota test --update --groups 1 --limit timers_max=5");
+    assert_eq!(refusal(restore), "tenant quota test --update --groups 2");
+    fixture.ok("tenant quota test --update --groups 2");
+    assert_eq!(refusal(restore), "--limit timers_max=5");
+    let restore = format!("{restore} --limit timers_max=5");
+    fixture.ok(&refusal(&restore));
+    fixture.ok(&restore);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undelete_is_refused_only_if_the_space_was_used_again() {
+    let fixture = tenant().await;
+    // These are purged first, which takes a minute.
+    for number in 0..15 {
+        fixture.ok(&format!("group create test/old-{number} --plugin test/kv@1"));
+        fixture.ok(&format!("group delete test/old-{number}"));
+    }
+    fill(&fixture, "pairs");
+    fixture.ok("group delete test/pairs");
+    fixture.cluster.create("other", "kv").await;
+    fill(&fixture, "other");
+    fixture.fails("group undelete test/pairs", reason::QUOTA_EXCEEDED);
+    fixture.ok("group delete test/other");
+    fixture.ok("group undelete test/pairs");
+    fixture.fails("group undelete test/other", reason::QUOTA_EXCEEDED);
+    fixture.ok("tenant quota test --stored-bytes 60000");
+    fixture.ok("group undelete test/other");
+
+    // The tenant is already far above its quota when it deletes both groups.
+    fixture.ok("tenant quota test --stored-bytes 10000");
+    for command in ["delete test/pairs", "delete test/other", "undelete test/pairs", "undelete test/other"] {
+        fixture.ok(&format!("group {command}"));
+    }
+}
