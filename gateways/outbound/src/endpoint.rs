@@ -1,8 +1,10 @@
 //! Serves one endpoint: makes one HTTP request for each call, and decides its outcome. The nodes schedule the retries.
 
+mod conflicts;
 mod request;
 mod response;
 
+pub(crate) use conflicts::Conflicts;
 pub(crate) use request::{AllowList, RESERVED_HEADERS};
 pub(crate) use response::Secrets;
 
@@ -17,7 +19,10 @@ use quorate_client::{CallOutcome, Client, ClientError, ReceivedCall, v1::Endpoin
 use quorate_types::CALL_KEY_HEADER;
 use reqwest::{Request, StatusCode};
 use serde_json::json;
-use std::time::{Duration, Instant};
+use std::{
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
 use tokio_util::sync::CancellationToken;
 
 /// How long after its retry period a call is still sent. It exceeds the longest delay and timeout of one attempt, so
@@ -36,6 +41,7 @@ pub(crate) struct Endpoint {
     pub(crate) retry_for: Duration,
     /// The maximum number of requests in flight, for all nodes together.
     pub(crate) concurrency: u32,
+    pub(crate) conflicts: Mutex<Conflicts>,
 }
 
 /// A request without a final response.
@@ -64,6 +70,10 @@ impl Endpoint {
         }
         while in_flight.next().await.is_some() {}
         worker.close().await;
+    }
+
+    fn conflicts(&self) -> MutexGuard<'_, Conflicts> {
+        self.conflicts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn record_cluster_failure(&self, error: &ClientError, metrics: &EndpointMetrics) {
@@ -111,26 +121,38 @@ impl Endpoint {
             return CallOutcome::Unknown;
         }
         let started_at = Instant::now();
+        self.conflicts().begin(&key, call.failures == 0, started_at);
         metrics.in_flight.inc();
         let result = self.send(request).await;
         metrics.in_flight.dec();
         metrics.durations.observe(started_at.elapsed().as_secs_f64());
         let Failure { message, retry_after } = match result {
-            Ok(reply) => return CallOutcome::Reply(reply),
+            Ok((status, reply)) => {
+                if self.conflicts().settle(&key, status, Instant::now()) {
+                    return CallOutcome::Reply(reply);
+                }
+                let delay = call_delay(call.failures, None).min(conflicts::RETRY_DELAY_MAX);
+                tracing::warn!(
+                    %endpoint, %sender, %key, status = status.as_u16(),
+                    "the server may still be processing an earlier request with this key; retrying in {delay:.1?}"
+                );
+                return CallOutcome::RetryAfter(delay);
+            }
             Err(failure) => failure,
         };
+        self.conflicts().record_failure(&key);
         metrics.server_failures.inc();
         if failing_for >= self.retry_for {
             tracing::warn!(%endpoint, %sender, %key, "call failed: {message}; giving up, so its outcome is unknown");
             return CallOutcome::Unknown;
         }
-        let delay = call_delay(call.failures, retry_after);
+        let delay = call_delay(call.failures, retry_after).min(self.retry_for.saturating_sub(failing_for));
         tracing::warn!(%endpoint, %sender, %key, "call failed: {message}; retrying in {delay:.1?}");
         CallOutcome::RetryAfter(delay)
     }
 
-    /// Sends a request once, and returns the reply for the plugin.
-    async fn send(&self, request: Request) -> Result<Bytes, Failure> {
+    /// Sends a request once, and returns the status and the reply for the plugin.
+    async fn send(&self, request: Request) -> Result<(StatusCode, Bytes), Failure> {
         let failed = |error| Failure { message: http::describe(error, self.timeout), retry_after: None };
         let mut response = self.http.execute(request).await.map_err(failed)?;
         let status = response.status();
@@ -145,7 +167,7 @@ impl Endpoint {
             body.extend_from_slice(&chunk);
         }
         body.truncate(self.secrets.body_bytes_needed());
-        Ok(response::encode(status, response.headers(), &body, &self.secrets))
+        Ok((status, response::encode(status, response.headers(), &body, &self.secrets)))
     }
 }
 

@@ -12,6 +12,8 @@ use std::{
 };
 
 const USER_AGENT: &str = concat!("quorate-gateway/", env!("CARGO_PKG_VERSION"));
+/// The number of headers above which a response counts as a network error.
+const RESPONSE_HEADERS_MAX: usize = 1_024;
 /// The headers that control the connection or the framing of the body.
 pub(crate) const CONNECTION_HEADERS: [&str; 9] = [
     "connection",
@@ -48,6 +50,11 @@ pub fn client(
         .redirect(Policy::none())
         .no_proxy()
         .http1_only()
+        // The request has taken effect, so unusual headers must not hide its status.
+        .http1_max_headers(RESPONSE_HEADERS_MAX)
+        .http1_allow_obsolete_multiline_headers_in_responses(true)
+        .http1_allow_spaces_after_header_name_in_responses(true)
+        .http1_ignore_invalid_headers_in_responses(true)
         .user_agent(USER_AGENT)
         .default_headers(headers)
         .timeout(timeout);

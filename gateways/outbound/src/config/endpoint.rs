@@ -5,7 +5,7 @@ use super::{
     server::{parse_timeout, parse_url, read_authorities},
 };
 use crate::{
-    endpoint::{AllowList, Endpoint, RESERVED_HEADERS, Secrets},
+    endpoint::{AllowList, Conflicts, Endpoint, RESERVED_HEADERS, Secrets},
     http,
 };
 use quorate_client::ENDPOINT_CONCURRENCY_MAX;
@@ -78,6 +78,7 @@ impl EndpointTable {
             timeout,
             retry_for: self.retry_for.as_deref().map_or(Ok(RETRY_PERIOD_DEFAULT), parse_retry_period)?,
             concurrency,
+            conflicts: Conflicts::new(timeout).into(),
         })
     }
 }

@@ -29,6 +29,7 @@ fn endpoint(base: &str) -> Endpoint {
         timeout,
         retry_for: Duration::from_millis(RETRY_FOR_MS),
         concurrency: 1,
+        conflicts: Conflicts::new(timeout).into(),
     }
 }
 
@@ -163,7 +164,7 @@ async fn call_is_not_repeated_long_after_its_retry_period() {
 
 #[tokio::test]
 async fn only_network_errors_429_and_5xx_are_retried_until_the_period_ends() {
-    for status in [200, 307, 404] {
+    for status in [200, 307, 404, 409] {
         let outcome = attempt(&format!("{status} X\r\nlocation: /other\r\n\r\nbody"), RETRY_FOR_MS).await;
         let CallOutcome::Reply(reply) = outcome else { panic!("{status}: {outcome:?}") };
         assert_eq!(split(&reply), (json!({ "status": status, "headers": { "location": "/other" } }), "body"));
@@ -175,10 +176,23 @@ async fn only_network_errors_429_and_5xx_are_retried_until_the_period_ends() {
         );
         assert_eq!(attempt(response, RETRY_FOR_MS).await, CallOutcome::Unknown, "{response}");
     }
-    assert_eq!(
-        attempt("503 X\r\nretry-after: 7\r\n\r\n", 0).await,
-        CallOutcome::RetryAfter(Duration::from_secs(7))
-    );
+}
+
+#[tokio::test]
+async fn retry_after_is_followed_within_the_retry_period() {
+    for (asked, expected) in [(3, 3), (600, 4)] {
+        let outcome = attempt(&format!("503 X\r\nretry-after: {asked}\r\n\r\n"), 1_000).await;
+        assert_eq!(outcome, CallOutcome::RetryAfter(Duration::from_secs(expected)));
+    }
+}
+
+#[tokio::test]
+async fn unusual_headers_do_not_hide_a_success() {
+    for lines in [&*"a: b\r\n".repeat(1_000), "a: b\r\n c\r\n", "a : b\r\n", "a/b: c\r\n"] {
+        let outcome = attempt(&format!("201 X\r\n{lines}\r\n"), 0).await;
+        let CallOutcome::Reply(reply) = outcome else { panic!("{lines}: {outcome:?}") };
+        assert_eq!(split(&reply).0["status"], 201);
+    }
 }
 
 #[tokio::test]
