@@ -81,8 +81,9 @@ impl Couriers {
                     in_flight.spawn(self.clone().submit(batch));
                 }
                 let admission = Admission { endpoints: &self.endpoints, replica: &replica };
+                let inherited = replica.progress().inherited_calls;
                 for call in courier.poll_calls(now, &facts, &admission) {
-                    in_flight.spawn(self.call(group, call));
+                    in_flight.spawn(self.call(group, inherited.mark(call)));
                 }
                 knows_catalog = knows_catalog || self.requests.router.registry.has_confirmed_catalog();
                 if let Some(group) = courier.poll_barrier(now, &facts, knows_catalog) {

@@ -3,8 +3,9 @@
 
 pub use crate::replicas::LogRecord;
 pub use quorate_node::monitoring::{
-    BacklogStatus, ClusterFacts, Condition, Findings, GroupStatus, Health, HealthIssue, Limit, LimitUsage,
-    Observations, OutboxReport, Problem, ReplicaReport, ReplicaRunState, ThrottleCause, obstacle_remedy,
+    BacklogStatus, ClusterFacts, Condition, FailedMessages, Findings, GroupStatus, Health, HealthIssue,
+    Limit, LimitUsage, Observations, OutboxReport, Problem, ReplicaReport, ReplicaRunState, ThrottleCause,
+    TimerObstacles, obstacle_remedy,
 };
 
 use crate::{

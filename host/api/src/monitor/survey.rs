@@ -7,8 +7,8 @@ use quorate_replica::{Obstacle, tables::ConsumerStatus};
 use quorate_runtime::{
     NodeView,
     monitor::{
-        Findings, Limit, LimitUsage, Observations, OutboxReport, ReplicaReport, ReplicaRunState,
-        ThrottleCause,
+        FailedMessages, Findings, Limit, LimitUsage, Observations, OutboxReport, ReplicaReport,
+        ReplicaRunState, ThrottleCause, TimerObstacles,
     },
 };
 use quorate_types::{GroupId, NodeId};
@@ -120,6 +120,15 @@ fn to_wire(
         failing_age_ms: report.findings.failing_age_ms,
         index_violations: report.findings.violations,
         throttled_by: report.throttled_by.map_or("", ThrottleCause::name).to_owned(),
+        timers_held: report.timers.are_held,
+        lacks_timers: report.timers.are_too_few,
+        failed_messages: (report.failed_messages.iter())
+            .map(|failed| v1::FailedMessages {
+                destination: failed.destination.clone(),
+                outcome: failed.outcome.name().to_owned(),
+                count: failed.count,
+            })
+            .collect(),
         outbox: report.outbox.map(|outbox| v1::OutboxReport {
             age_ms: outbox.age_ms,
             refuses_clients: outbox.refuses_clients,
@@ -136,6 +145,10 @@ fn from_wire(report: &v1::ReplicaReport) -> (GroupId, ReplicaReport) {
             used: *used,
             max: *max,
         })
+    };
+    let failed = |v1::FailedMessages { destination, outcome, count }: &v1::FailedMessages| {
+        let outcome = FailedMessages::OUTCOMES.into_iter().find(|kind| kind.name() == outcome)?;
+        Some(FailedMessages { destination: destination.clone(), outcome, count: *count })
     };
     let converted = ReplicaReport {
         run_state: match report.state() {
@@ -156,6 +169,8 @@ fn from_wire(report: &v1::ReplicaReport) -> (GroupId, ReplicaReport) {
         has_stuck_slice: report.slice_stuck,
         is_oversized: report.oversized,
         throttled_by: ThrottleCause::from_name(&report.throttled_by),
+        timers: TimerObstacles { are_held: report.timers_held, are_too_few: report.lacks_timers },
+        failed_messages: report.failed_messages.iter().filter_map(failed).collect(),
         findings: Findings {
             failing_calls: report.failing_calls,
             failing_age_ms: report.failing_age_ms,

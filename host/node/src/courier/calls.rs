@@ -45,9 +45,9 @@ pub struct Call {
     /// The endpoint's name, without its tenant.
     pub endpoint: String,
     pub message: PendingMessage,
-    /// The number of this courier's earlier attempts that may have reached a worker.
+    /// The number of earlier attempts that may have reached a worker.
     pub failures: u32,
-    /// The time since the first of those attempts failed or was lost.
+    /// The time since the first of this courier's attempts failed or was lost.
     pub failing_for: Duration,
     pub valid_until: ValidUntil,
 }

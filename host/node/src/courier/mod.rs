@@ -12,6 +12,7 @@ mod calls;
 mod change;
 mod confirmation;
 mod deliveries;
+mod inherited;
 mod retry;
 
 use crate::{LeadingReplica, planted::planted};
@@ -22,6 +23,7 @@ pub use calls::{Call, CallAdmission, CallResult};
 pub use change::{ChangeStep, OutboxChange, Owners};
 pub use confirmation::ValidUntil;
 use deliveries::Deliveries;
+pub use inherited::InheritedCalls;
 use quorate_catalog::CatalogState;
 use quorate_replica::{
     Command, MessageAction, Obstacle, Receipt,

@@ -56,6 +56,7 @@ impl ProblemTracker {
     pub fn check(&mut self, node: NodeId, facts: &ClusterFacts<'_>, has_quorum: bool) -> Vec<TimelineEvent> {
         let leads = |group: &Group| facts.observations.status(group).leader == Some(node);
         let mut conditions = facts.conditions(|_| true);
+        conditions.extend(facts.failed_messages(|_| true));
         conditions.retain(|condition| match condition {
             Condition::Group { name, issue, .. } => match issue {
                 HealthIssue::ReplicaFailed(_) | HealthIssue::SnapshotFailed(_) => true,
@@ -63,6 +64,7 @@ impl ProblemTracker {
                 // A follower's state may be old.
                 _ => facts.state.group_named(name).is_some_and(leads),
             },
+            Condition::MessagesFailed(sender, _) => facts.state.group_named(sender).is_some_and(leads),
             _ => has_quorum,
         });
         self.record(facts, conditions)
@@ -109,6 +111,7 @@ fn describe(condition: Condition<'_>) -> Option<(Key, Problem)> {
         Condition::Quota { quota, .. } => quota.to_owned(),
         Condition::Group { issue: HealthIssue::Limit(usage), .. } => usage.limit.name().to_owned(),
         Condition::UserKeysAboveQuota { .. } => "idempotency_bytes_max".to_owned(),
+        Condition::MessagesFailed(_, failed) => format!("{} {}", failed.destination, failed.outcome.name()),
         Condition::IssuerKeysStale(issuer) => issuer.to_string(),
         Condition::BackupOverdue(BackupScope::Group(group)) => group.to_string(),
         _ => String::new(),

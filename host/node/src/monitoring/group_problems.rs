@@ -1,6 +1,6 @@
 //! Provides the description and remedy for each health issue of a group.
 
-use super::{HealthIssue, LimitUsage, Problem, outbox};
+use super::{HealthIssue, LimitUsage, Problem, outbox, timers::TYPED_TIMERS_MAX};
 use quorate_types::{GroupName, Level, MachineKind};
 
 /// Describes a group's health issue. Returns `None` if it only repeats the problem of a node.
@@ -104,7 +104,9 @@ fn describe_replica_issue(name: &GroupName, issue: HealthIssue) -> Option<(&'sta
 fn describe_application_issue(name: &GroupName, issue: HealthIssue) -> Option<(&'static str, String)> {
     let logical_name = name.logical();
     let fix_plugin = || {
-        format!("Find the cause with `quorate group logs {name} --traps`, and upgrade to a corrected plugin.")
+        format!(
+            "Find the cause with `quorate group logs {name} --traps`. Raise the limit that it names, or upgrade to a corrected plugin."
+        )
     };
     let fix_consumer = || {
         format!(
@@ -121,6 +123,20 @@ fn describe_application_issue(name: &GroupName, issue: HealthIssue) -> Option<(&
         HealthIssue::TimerTrapped => (
             "has a timer that trapped",
             fix_plugin() + " This problem ends when a firing succeeds, or the plugin cancels the timer.",
+        ),
+        HealthIssue::TooFewTimers => (
+            "runs no scheduled calls or callbacks, because its limit timers_max is too low",
+            format!(
+                "Run `quorate group set {logical_name} --limit timers_max={TYPED_TIMERS_MAX}`. If its tenant's quota \
+                 caps that limit, raise the cap first."
+            ),
+        ),
+        HealthIssue::TimersHeld => (
+            "runs no timers, scheduled calls or callbacks, because it is full and has used up its reserve",
+            format!(
+                "Find the quota with `quorate tenant describe {}`. Reduce the usage, or raise the quota.",
+                name.tenant()
+            ),
         ),
         HealthIssue::Trapping => (
             "has trapped on all its recent commands",

@@ -1,6 +1,8 @@
 //! Assesses the health of a group from the reports of its replicas.
 
-use super::{Findings, LimitUsage, OutboxReport, ThrottleCause, is_nearly_full};
+use super::{
+    FailedMessages, Findings, LimitUsage, OutboxReport, ThrottleCause, TimerObstacles, is_nearly_full,
+};
 use quorate_catalog::Group;
 use quorate_replica::Obstacle;
 use quorate_types::{GroupId, Member, NodeId};
@@ -43,6 +45,8 @@ pub struct ReplicaReport {
     /// `None` unless the replica leads, and has pending messages.
     pub outbox: Option<OutboxReport>,
     pub findings: Findings,
+    pub failed_messages: Vec<FailedMessages>,
+    pub timers: TimerObstacles,
     pub throttled_by: Option<ThrottleCause>,
 }
 
@@ -94,6 +98,10 @@ pub enum HealthIssue {
     Alarm(NodeId),
     SnapshotFailed(NodeId),
     TimerTrapped,
+    /// `timers_max` is too low for a typed plugin's scheduler.
+    TooFewTimers,
+    /// A full group has used up its reserve.
+    TimersHeld,
     Trapping,
     /// Scheduled calls or callbacks keep failing, the oldest for at least `age_ms`.
     CallsFailing {
@@ -129,7 +137,8 @@ impl HealthIssue {
             Self::NodeDown(_) => "node_unreachable",
             Self::ReplicaFailed(_) => "replica_failed",
             Self::Alarm(_) | Self::SnapshotFailed(_) => "group_alarm",
-            Self::TimerTrapped => "timer_trapped",
+            Self::TimersHeld => "timers_held",
+            Self::TimerTrapped | Self::TooFewTimers => "timer_trapped",
             Self::CallsFailing { .. } => "calls_failing",
             Self::IndexViolated(_) => "index_violated",
             Self::Trapping => "commands_trap",
@@ -160,6 +169,8 @@ impl HealthIssue {
             | Self::Frozen
             | Self::StreamFull
             | Self::SliceStuck
+            | Self::TooFewTimers
+            | Self::TimersHeld
             | Self::OutboxFull { .. } => true,
             Self::Limit(usage) => usage.used >= usage.max,
             _ => false,
@@ -254,7 +265,9 @@ impl Observations {
             let backlog = if is_full { HealthIssue::StreamFull } else { HealthIssue::ConsumerBacklog };
             let checks = [
                 (newest.is_frozen, HealthIssue::Frozen),
-                (newest.has_trapped_timer, HealthIssue::TimerTrapped),
+                (newest.has_trapped_timer && !newest.timers.are_too_few, HealthIssue::TimerTrapped),
+                (newest.timers.are_too_few, HealthIssue::TooFewTimers),
+                (newest.timers.are_held, HealthIssue::TimersHeld),
                 (is_nearly_full(newest.pending_bytes, retention_bytes_max), backlog),
                 (newest.is_trapping(), HealthIssue::Trapping),
                 (newest.has_stuck_slice, HealthIssue::SliceStuck),

@@ -1,6 +1,7 @@
 //! Derives the health of groups, and the cluster's problems, from the catalog and the nodes' reports.
 
 mod conditions;
+mod failed_messages;
 mod findings;
 mod group_problems;
 mod health;
@@ -11,8 +12,10 @@ mod problems;
 #[cfg(test)]
 mod tests;
 mod throttled;
+mod timers;
 
 pub use conditions::ClusterFacts;
+pub use failed_messages::{FailedMessages, RecentFailures, logged_answers};
 pub use findings::Findings;
 pub use health::{GroupStatus, Health, HealthIssue, Observations, ReplicaReport, ReplicaRunState};
 pub use limits::{Limit, LimitUsage, near_limits};
@@ -20,6 +23,7 @@ pub use outbox::{BacklogStatus, OutboxReport, backlog_statuses, obstacle_remedy}
 pub use problems::{Condition, Problem, quota_conditions};
 pub use throttled::ThrottleCause;
 pub(crate) use throttled::ThrottledPeriods;
+pub use timers::TimerObstacles;
 
 /// The usage, in percent, from which a limit counts as nearly reached.
 const NEARLY_FULL_PERCENT: u128 = 80;

@@ -2,7 +2,7 @@
 //!
 //! The texts never quote a plugin, because operators may not see tenants' data.
 
-use super::{HealthIssue, group_problems::group_problem, is_nearly_full};
+use super::{FailedMessages, HealthIssue, group_problems::group_problem, is_nearly_full};
 use quorate_catalog::{BackupScope, IssuerName, Quotas};
 use quorate_proto::v1;
 use quorate_types::{GroupName, Level, MachineKind, NodeId, TenantShare};
@@ -45,6 +45,8 @@ pub enum Condition<'a> {
         level: Level,
         issue: HealthIssue,
     },
+    /// Messages from this group or range have recently failed.
+    MessagesFailed(&'a GroupName, &'a FailedMessages),
     /// No Nacos gateway renews its lease in this naming group.
     NacosGatewayMissing(&'a GroupName),
 }
@@ -171,6 +173,7 @@ impl Condition<'_> {
             Self::UserKeysAboveQuota { largest, ranges, quota_bytes } => {
                 user_keys(&largest.logical(), ranges, quota_bytes)
             }
+            Self::MessagesFailed(sender, failed) => failed.problem(sender),
             Self::Group { name, kind, level, issue } => group_problem(name, kind, level, issue)?,
             Self::NacosGatewayMissing(name) => missing_gateway(name),
         })

@@ -153,3 +153,12 @@ fn merged_backlog_has_the_highest_age_and_keeps_an_obstacle() {
     sum.merge(backlog(1, Some(Obstacle::Throttled)));
     assert_eq!(sum, BacklogStatus { messages: 4, bytes: 40, age_ms: 9, obstacle: Some(Obstacle::Frozen) });
 }
+
+#[test]
+fn held_timers_are_a_critical_problem_that_names_the_reserve() {
+    let timers = TimerObstacles { are_held: true, ..TimerObstacles::default() };
+    let issues = assess(&[(1, ReplicaReport { timers, ..led_by(1, 1) })], &[]).2;
+    let problem = condition(&"a/b".parse().unwrap(), issues[0]).problem().unwrap();
+    assert_eq!((problem.kind, problem.is_critical), ("timers_held", true));
+    assert!(problem.text.ends_with("has used up its reserve."));
+}

@@ -21,6 +21,7 @@ use quorate_node::{
     applying::{AppliedEntry, ApplyEffect, ApplyInput, BlockedOn, Notice, PluginOutput, Wake},
     control::{BrokenReplica, ControlInput},
     courier,
+    monitoring::logged_answers,
     quotas::Lane,
 };
 use quorate_replica::{BackgroundCheckpoint, ReadPoint, Replica, ReplicaFault, ports::HostFault};
@@ -162,6 +163,7 @@ impl ApplyWorker {
             || progress.applied.activation != previous.activation;
         let became_range = previous.range.is_none() && progress.applied.range.is_some();
         let is_new_sender = courier::may_become_needed(&previous, &progress.applied);
+        progress.inherited_calls.advance(&previous, replica.applied());
         drop(progress);
         if is_new_sender && self.shared.is_leader() {
             self.handles.new_senders.add(self.shared.group);
@@ -195,8 +197,11 @@ impl ApplyWorker {
         } else {
             notices::log_command_traps(&self.shared, &applied.result);
         }
-        if let EntryBody::Commands { commands, .. } = &applied.entry.body {
+        if let EntryBody::Commands { commands, time_ms, .. } = &applied.entry.body {
             notices::log_failed_answers(&self.shared, commands, &applied.result);
+            for answer in logged_answers(commands, &applied.result.commands) {
+                self.shared.progress().failed_messages.record(answer, *time_ms);
+            }
             if self.applier.replica().is_some_and(|replica| replica.applied().range.is_some()) {
                 self.shared.key_sample().record(commands, Command::route);
             }

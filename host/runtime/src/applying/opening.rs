@@ -149,6 +149,8 @@ impl ReplicaOpener {
             snapshot_failure: None,
             timer_traps: replica.timer_traps().clone(),
             findings: Default::default(),
+            failed_messages: Default::default(),
+            inherited_calls: Default::default(),
             leaders_seen: Vec::new(),
         };
         let meter = self.meters.for_tenant(info.name.tenant());

@@ -1,10 +1,8 @@
 //! Counts the outcomes of messages, including those that no plugin is told about.
 
 use super::{Counter, Family, label};
-use quorate_replica::{
-    Command, MessageAction, OutcomeKind, Receipt,
-    ports::{Call, Outcome},
-};
+use quorate_node::monitoring::logged_answers;
+use quorate_replica::{Command, OutcomeKind, ports::Call};
 
 const KINDS: [OutcomeKind; 6] = [
     OutcomeKind::Reply,
@@ -21,18 +19,9 @@ pub(crate) struct MessageCounters([Counter; KINDS.len()]);
 
 impl MessageCounters {
     /// Counts the answers among an entry's commands, given their results.
-    ///
-    /// An answer with a tag counts when its callback succeeds. One without a tag has the same result when it is
-    /// repeated after a timeout, and then counts twice.
     pub(crate) fn record(&self, commands: &[Command], calls: &[Call]) {
-        for (command, call) in commands.iter().zip(calls) {
-            let Some(MessageAction::Answer(answer)) = command.message_action() else { continue };
-            let is_logged = match call.outcome {
-                Outcome::Reply(_) => true,
-                Outcome::Message(Receipt::Done) => answer.tag.is_empty(),
-                _ => false,
-            };
-            if is_logged && let Some(index) = KINDS.iter().position(|kind| *kind == answer.kind()) {
+        for answer in logged_answers(commands, calls) {
+            if let Some(index) = KINDS.iter().position(|kind| *kind == answer.kind()) {
                 self.0[index].add(1);
             }
         }
@@ -51,7 +40,7 @@ impl MessageCounters {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use quorate_replica::MessageAnswer;
+    use quorate_replica::{MessageAction, MessageAnswer, Receipt, ports::Outcome};
 
     #[test]
     fn untagged_failures_count_but_failed_and_repeated_callbacks_do_not() {

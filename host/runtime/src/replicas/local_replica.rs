@@ -13,7 +13,8 @@ use quorate_consensus::Role;
 use quorate_node::{
     LeaderTerm, LeadingReplica, RoleChange,
     applying::{ApplyInput, ReplicaLocation},
-    monitoring::Findings,
+    courier::InheritedCalls,
+    monitoring::{Findings, RecentFailures},
     quotas::{Limiter, Meter, WritesInFlight},
     requests::Freshness,
 };
@@ -46,6 +47,8 @@ pub(crate) struct ReplicaProgress {
     pub(crate) applied: Arc<AppliedPoint>,
     pub(crate) timer_traps: TimerTraps,
     pub(crate) findings: Findings,
+    pub(crate) failed_messages: RecentFailures,
+    pub(crate) inherited_calls: InheritedCalls,
     /// The last snapshot that was saved. A replica that keeps its state on disk (a store machine) may have
     /// deleted it since.
     pub(crate) snapshot: Option<SnapshotInfo>,

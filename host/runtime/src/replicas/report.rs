@@ -4,7 +4,7 @@ use super::ReplicaShared;
 use crate::{clock, cluster::has_lost_quorum, view::ReplicaState};
 use quorate_catalog::{CatalogState, Group};
 use quorate_node::{
-    monitoring::{OutboxReport, ReplicaReport, ReplicaRunState, near_limits},
+    monitoring::{OutboxReport, ReplicaReport, ReplicaRunState, TimerObstacles, near_limits},
     resharding::is_oversized,
 };
 use quorate_replica::tables::EventStream;
@@ -37,16 +37,16 @@ pub(crate) fn report(
     let (outbox, wall_ms) = (&applied.tables.messages.outbox, clock::now().wall_ms);
     let outbox =
         shared.leading().and_then(|_| OutboxReport::new(outbox, &shared.outbox_obstacles(), wall_ms));
+    let trapped = progress.timer_traps.report(&applied.timers, progress.findings.resolved_timers);
     ReplicaReport {
         run_state: run_state(&progress.state),
         term: raft_role.term,
         leader: raft_role.leader.map(|leader| leader.node).filter(|_| !is_isolated),
         applied: applied.index,
         is_frozen: applied.poison.is_frozen(),
-        has_trapped_timer: !progress
-            .timer_traps
-            .report(&applied.timers, progress.findings.resolved_timers)
-            .is_empty(),
+        has_trapped_timer: !trapped.is_empty(),
+        timers: TimerObstacles::new(group, applied, &trapped),
+        failed_messages: progress.failed_messages.report(wall_ms),
         has_failed_snapshot: progress.snapshot_failure.is_some(),
         state_bytes: size.for_display().total_bytes(),
         pending_bytes: applied.tables.events.as_ref().map_or(0, EventStream::pending_bytes),

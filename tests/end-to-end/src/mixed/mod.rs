@@ -266,7 +266,10 @@ impl MixedRun {
     async fn await_health(&self) {
         crate::wait::until("the cluster has no problem", async || {
             let problems = self.admin.run("cluster problems").await.map_err(|failure| failure.to_string())?;
-            let is_healthy = problems["problems"].as_array().is_some_and(Vec::is_empty);
+            // The calls that the run has dropped stay reported for a while. The models check each outcome.
+            let is_healthy = problems["problems"]
+                .as_array()
+                .is_some_and(|all| all.iter().all(|problem| problem["kind"] == "messages_failed"));
             if is_healthy { Ok(()) } else { Err(problems.to_string()) }
         })
         .await;

@@ -7,6 +7,7 @@ use super::{
 };
 use crate::{
     api::retained_events::json,
+    monitoring::broken_states::problems,
     webhooks::{API_KEY, PATH, Receiver, assert_no_secrets, logged_after, respond, start_gateway},
 };
 use quorate_client::{CallOutcome, ClientConfig, ClientError, EndpointWorker, ReceivedCall, reason};
@@ -146,6 +147,7 @@ async fn worker_follows_a_split_within_its_token_and_the_rate_limit() {
     json(&cluster, "group split test/from --at m");
     let after = next(&mut worker).await.expect("the new range repeats the call");
     assert_eq!(after.request().idempotency_key, before.request().idempotency_key);
+    assert_eq!([before.request().failures, after.request().failures], [0, 1]);
 
     // The worker has no capacity, so this call waits at the node, where the hold must still stop it.
     submit(&cluster, "from", "transfer z endpoint:pay a 1").await;
@@ -179,4 +181,47 @@ async fn worker_follows_a_split_within_its_token_and_the_rate_limit() {
     let _unfinished = next(&mut worker).await.expect("a call");
     cluster.node_mut(1).terminate();
     assert_eq!(next(&mut worker).await.expect_err("the node has stopped").reason, reason::SHUTTING_DOWN);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn conflict_is_retried_only_if_an_earlier_attempt_may_be_in_progress() {
+    let (mut cluster, server) = (probe_cluster(1).await, Receiver::start().await);
+    let config = endpoint("pay", &server);
+    let gateway = start_gateway(&cluster, &config, &server, "");
+    fetch(&cluster, "charge", "pay", PATH);
+    let (first, _in_progress) = server.hold().await;
+    // Neither the next leader nor the next gateway has seen the first attempt.
+    assert_no_secrets(&gateway.kill().stderr);
+    cluster.node_mut(1).kill();
+    cluster.node_mut(1).start();
+    let _gateway = start_gateway(&cluster, &config, &server, "");
+    for status in ["409 Conflict", "201 Created"] {
+        assert_eq!(
+            server.answer(&format!("{status}\r\ncontent-type: text/plain")).await.headers,
+            first.headers
+        );
+    }
+    expect_outcome(&cluster, "charge", "applied 201").await;
+
+    fetch(&cluster, "taken", "pay", PATH);
+    server.answer("409 Conflict\r\ncontent-type: text/plain").await;
+    expect_outcome(&cluster, "taken", "applied 409").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unknown_outcomes_are_a_problem_that_names_the_endpoint() {
+    let (cluster, server) = (probe_cluster(1).await, Receiver::start().await);
+    let _gateway =
+        start_gateway(&cluster, &format!("{}retry_for = '0s'", endpoint("pay", &server)), &server, "");
+    for (id, status, outcome) in [("a", 503, "unknown"), ("b", 503, "unknown"), ("c", 201, "applied 201")] {
+        fetch(&cluster, id, "pay", PATH);
+        server.answer(&format!("{status} X\r\ncontent-type: text/plain")).await;
+        expect_outcome(&cluster, id, outcome).await;
+    }
+    let found = problems(&cluster, "from", "").await;
+    let problem = found.iter().find(|problem| problem["kind"] == "messages_failed").expect("it is reported");
+    assert_eq!(
+        problem["text"],
+        "Group test/from has 2 recent calls to endpoint:pay with the outcome unknown."
+    );
 }
