@@ -9,7 +9,7 @@ use super::{
         nodes,
         observe::{Observed, observe},
         order::{Order, Rollout},
-        plan::{Candidate, GroupPlan, Mode, PluginPlan, plan},
+        plan::{Candidate, GroupPlan, Mode, PluginPlan, plan, planned_timers_max},
     },
     arguments::ServerArguments,
     failure::Failure,
@@ -19,7 +19,7 @@ use super::{
     output::{Output, Report, note},
     server,
     stop::stop_on_signals,
-    typed::compatibility,
+    typed::{compatibility, timers},
 };
 use bytes::Bytes;
 use clap::Args;
@@ -268,7 +268,8 @@ async fn cluster_warnings(client: &Client, plan: &Plan) -> Result<Vec<String>, F
     Ok(warnings)
 }
 
-/// Adds the descriptions of the typed groups that need an upgrade. The candidate is compiled only if there is one.
+/// Adds the descriptions of the typed groups that need an upgrade. The candidate is compiled only if there is one,
+/// or if a group may have too few timers for it.
 async fn describe(
     client: &Client,
     plugin: &Built,
@@ -282,6 +283,16 @@ async fn describe(
     }
     if observed.groups.values().any(|group| group.description.is_some()) {
         candidate.description = compatibility::local(&plugin.target.plugin.to_string(), &plugin.component)?;
+    } else if plugin
+        .target
+        .groups
+        .iter()
+        .filter_map(|(name, spec)| planned_timers_max(spec, observed.groups.get(name)))
+        .any(timers::may_be_too_low)
+    {
+        // A warning is no reason to fail the deployment.
+        candidate.description =
+            compatibility::local(&plugin.target.plugin.to_string(), &plugin.component).unwrap_or_default();
     }
     Ok(())
 }

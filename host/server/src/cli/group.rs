@@ -36,6 +36,7 @@ use super::{
         placement::{Note, warn},
     },
     server,
+    typed::timers,
 };
 use clap::{Args, Subcommand};
 use futures::future::join_all;
@@ -205,6 +206,7 @@ async fn create(arguments: GroupCreateArguments, output: Output) -> Result<(), F
     };
     deletion::check_creation(&client, &arguments.name, arguments.recreate_deleted).await?;
     let (group, warnings) = client.create_group_with_warnings(request).await?;
+    timers::warn_about_options(&client, &arguments.name, &arguments.limits).await;
     let report = GroupCreated { group: group.into(), warnings: Note::all(warnings) };
     warn(&report.warnings, output);
     output.print(&report)

@@ -9,6 +9,7 @@ use crate::cli::{
     failure::Failure,
     group::deletion::{recreation_refused, recreation_warning},
     limits,
+    typed::timers,
 };
 use quorate_client::{CreateGroupRequest, Group, MemberRole, Partitioning, Plugin, ShardingPolicy, v1};
 use quorate_proto::reason;
@@ -91,11 +92,16 @@ pub(in crate::cli) fn plan(
     for (name, spec) in &target.groups {
         let replicas = spec.replicas.filter(|_| mode != Mode::Develop);
         let planner = Planner { name, spec, replicas, candidate, version: &version, mode };
-        let plan = match observed.groups.get(name) {
+        let mut plan = match observed.groups.get(name) {
             Some(group) => planner.update(group)?,
             None => planner.create(observed.detached.get(name))?,
         };
         nodes::check(&plan, observed.groups.get(name), &observed.nodes)?;
+        if let Some(description) = &candidate.description
+            && let Some(timers_max) = planned_timers_max(spec, observed.groups.get(name))
+        {
+            plan.warnings.extend(timers::warning(description, timers_max));
+        }
         groups.push(plan);
     }
     let is_needed = groups.iter().any(|group| group.creates() || group.upgrades());
@@ -105,6 +111,11 @@ pub(in crate::cli) fn plan(
         upload: (is_needed && published.is_none()).then_some(version),
         groups,
     })
+}
+
+/// Returns a group's `timers_max` after the deployment, or `None` if a new group gets the default.
+pub(in crate::cli) fn planned_timers_max(spec: &GroupSpec, group: Option<&ObservedGroup>) -> Option<u64> {
+    spec.limits.get(timers::LIMIT).copied().or_else(|| group?.record.limits.as_ref()?.timers_max)
 }
 
 /// Returns a published version with this digest, preferably one that a group runs. In development, no other is

@@ -4,7 +4,7 @@ use super::GroupNameArguments;
 use crate::cli::{
     exit::Exit,
     failure::Failure,
-    output::Output,
+    output::{Output, note},
     report::calls::{CallRow, CallsAction, CallsReport},
     routing_key::KeyArguments,
     server,
@@ -15,13 +15,16 @@ use crate::cli::{
 };
 use clap::Args;
 use futures::future::join_all;
-use quorate_client::{Client, ClientConfig, Outcome};
+use quorate_client::{Client, ClientConfig, Outcome, v1::ListProblemsRequest};
 use quorate_proto::{errors, reason};
 use quorate_schema::{browse::failing_since_ms, naming::printable};
+use quorate_types::GroupName;
 use serde_json::{Value, json};
 
 /// The number of commands in flight.
 const CONCURRENT_COMMANDS: usize = 32;
+/// The number of a tenant's most severe problems that are searched.
+const PROBLEMS_MAX: u32 = 1_000;
 
 #[derive(Args, Debug)]
 pub(crate) struct CallsArguments {
@@ -49,6 +52,7 @@ pub(crate) struct CallsArguments {
 pub(super) async fn run(arguments: CallsArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.group.server, ClientConfig::default())?;
     let (name, calls) = (arguments.group.name.to_string(), select(&client, &arguments).await?);
+    warn_about_obstacles(&client, &arguments.group.name).await;
     let (action, method) = match (arguments.retry, arguments.cancel && arguments.accept_loss) {
         (true, _) => (CallsAction::Retried, "$retry"),
         (_, true) => (CallsAction::Canceled, "$cancel"),
@@ -78,6 +82,22 @@ pub(super) async fn run(arguments: CallsArguments, output: Output) -> Result<(),
         output.print(&CallsReport { name, action, calls: changed })?;
     }
     failure.map_or(Ok(()), Err)
+}
+
+/// Prints the problems that can keep calls from running. A call without attempts is not failing, and so is not listed.
+async fn warn_about_obstacles(client: &Client, name: &GroupName) {
+    let request = ListProblemsRequest {
+        tenant: name.tenant().to_owned(),
+        page_size: PROBLEMS_MAX,
+        ..Default::default()
+    };
+    // The calls can be listed and changed without this information.
+    for problem in client.monitor().problems(request).await.unwrap_or_default().problems {
+        let is_own = problem.group.parse().is_ok_and(|group: GroupName| group.logical() == name.logical());
+        if is_own && (problem.critical || problem.kind == "throttled") {
+            note(&format!("warning: {} {}", problem.text, problem.remedy));
+        }
+    }
 }
 
 async fn select(client: &Client, arguments: &CallsArguments) -> Result<Vec<PendingCall>, Failure> {

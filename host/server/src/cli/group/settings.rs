@@ -7,6 +7,7 @@ use crate::cli::{
     output::{Output, Report, count},
     report::UpgradeRow,
     server,
+    typed::timers,
 };
 use clap::{ArgGroup, Args};
 use futures::{StreamExt, stream};
@@ -113,7 +114,12 @@ pub(super) async fn run(arguments: &GroupSetArguments, output: Output) -> Result
             limits: Some(limits::to_message(&arguments.limits)),
         };
         match reconfigure(&client, &request, arguments.wait).await {
-            Ok(reconfiguration) => GroupResult { name, reconfiguration, error: None },
+            Ok(reconfiguration) => {
+                if let Ok(group) = name.parse() {
+                    timers::warn_about_options(&client, &group, &arguments.limits).await;
+                }
+                GroupResult { name, reconfiguration, error: None }
+            }
             Err(error) => GroupResult { name, reconfiguration: None, error: Some(error) },
         }
     };

@@ -8,7 +8,10 @@ use crate::cli::{
     output::{Output, count, note},
     report::{HistoryReport, UpgradeReport, VerificationReport},
     server,
-    typed::compatibility::{self, Compatibility},
+    typed::{
+        compatibility::{self, Compatibility},
+        timers,
+    },
 };
 use clap::{Args, Subcommand};
 use quorate_client::{Client, ClientConfig, Group, ReplicaStatus, Upgrade};
@@ -107,6 +110,7 @@ async fn upgrade(arguments: &UpgradeArguments, output: Output) -> Result<(), Fai
     } else if !options.accept_differences {
         stranded::check(&client, &arguments.name, Some(plugin)).await?;
     }
+    timers::warn(&client, &arguments.name, Some(plugin), None).await;
     if options.verify_only {
         return Ok(());
     }
@@ -178,7 +182,10 @@ async fn rollback(arguments: &RollbackArguments, output: Output) -> Result<(), F
         stranded::check(&client, &arguments.name, None).await?;
     }
     let accepted = client.rollback_group(&arguments.name.to_string()).await?;
-    wait_for_upgrade(&client, &accepted, None, arguments.wait.no_wait, arguments.server.timeout, output).await
+    wait_for_upgrade(&client, &accepted, None, arguments.wait.no_wait, arguments.server.timeout, output)
+        .await?;
+    timers::warn(&client, &arguments.name, None, None).await;
+    Ok(())
 }
 
 async fn history(arguments: &GroupNameArguments, output: Output) -> Result<(), Failure> {

@@ -51,7 +51,7 @@ impl Report for CallsReport {
     fn human(&self) -> String {
         let verb = match self.action {
             CallsAction::Listed => "found",
-            CallsAction::Retried => "started a retry of",
+            CallsAction::Retried => "queued a retry of",
             CallsAction::Canceled => "canceled",
         };
         let calls = count(self.calls.len() as u64, "failing call", "failing calls");

@@ -154,3 +154,34 @@ async fn version_that_lacks_a_pending_callback_is_refused() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn too_few_timers_cause_warnings_and_a_problem_whose_remedy_works() {
+    let cluster = Cluster::start_with(Settings { nodes: 1, ..Settings::default() }).await;
+    cluster.upload("probe-rust").await;
+    let file = cluster.directory().join("quorate.toml");
+    let text = format!(
+        "tenant = 'test'\nplugins.probe-rust.component = '{}'\ngroups.shop.plugin = 'probe-rust'",
+        component("probe-rust").display()
+    );
+    fs::write(&file, text).expect("it is written");
+    for line in [
+        "group create test/shop --plugin test/probe-rust@1 --limit timers_max=8 --limit timer_retry_ms_max=60000",
+        "group set test/shop --limit timers_max=1",
+        "group upgrade test/shop test/probe-rust@1",
+        &format!("deploy {} --dry-run", file.display()),
+    ] {
+        let output = run(&cluster, line);
+        assert!(
+            output.code == 0 && format!("{output:?}").contains("but the plugin needs 34"),
+            "{line}: {output:?}"
+        );
+    }
+    json(&cluster, "call test/shop plan route=lima id=a at=2001-01-01T00:00:00.000Z");
+    wait_for_problems(&cluster, &["group_limit", "timer_trapped"]).await;
+    let (warnings, remedy) =
+        (run(&cluster, "group calls test/shop").stderr, "group set test/shop --limit timers_max=34");
+    assert!(warnings.contains(&format!("timers_max is too low. Run `quorate {remedy}`")), "{warnings}");
+    assert_eq!(run(&cluster, remedy).stderr, "");
+    wait_for_problems(&cluster, &[]).await;
+}
