@@ -22,6 +22,13 @@ pub struct JwtFacts<'a> {
 }
 
 impl JwtFacts<'_> {
+    /// Whether a refusal is final, after an attempt to catch up. Until a quorum has confirmed the catalog of a node that
+    /// has just started, the client should try another node instead of signing its user out.
+    #[must_use]
+    pub fn may_refuse(&self, is_confirmed: bool) -> bool {
+        is_confirmed || (!self.requires_tokens && self.is_foreign())
+    }
+
     /// Whether the JWT is not meant for this cluster, so that its request counts as having no token.
     #[must_use]
     pub fn is_foreign(&self) -> bool {

@@ -85,11 +85,17 @@ pub struct User {
 
 impl User {
     pub async fn connect(cluster: &Cluster, subject: &str) -> Self {
+        Self::new(cluster.channel(cluster.leader(GROUP).await).await, subject, &KEY_SEED)
+    }
+
+    /// Uses another connection, and signs the JWT with the key from `key_seed`.
+    #[must_use]
+    pub fn new(channel: Channel, subject: &str, key_seed: &[u8; 32]) -> Self {
         let expiry = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() + JWT_LIFETIME_SECONDS;
         let claims = json!({"iss": ISSUER_URL, "aud": GROUP, "sub": subject, "exp": expiry});
-        let jwt = SigningKey::from_seed(&KEY_SEED).sign(&claims);
+        let jwt = SigningKey::from_seed(key_seed).sign(&claims);
         Self {
-            client: CommandsClient::new(cluster.channel(cluster.leader(GROUP).await).await),
+            client: CommandsClient::new(channel),
             authorization: format!("Bearer {jwt}").parse().expect("a JWT is ASCII"),
         }
     }

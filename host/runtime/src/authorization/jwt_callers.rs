@@ -49,11 +49,20 @@ impl Authorizer {
         let has_issuers = self.state().access().has_issuers();
         let freshness = if has_issuers { self.freshness.refresh(deadline).await } else { Ok(()) };
         let mut result = self.principal_for(&jwt, group);
+        if result.is_err() && !self.freshness.is_confirmed() {
+            // A node that has just joined would take every JWT for a foreign one.
+            self.ensure_security_known(action, deadline).await?;
+            result = self.principal_for(&jwt, group);
+        }
         let state = self.state();
         let facts = self.jwt_facts(&state, Some(&jwt));
         if lock(&self.jwt_freshness).should_catch_up(clock::monotonic(), &facts, &result) {
             Box::pin(self.freshness.try_catch_up(deadline)).await;
+            let may_refuse = facts.may_refuse(self.freshness.is_confirmed());
             result = self.principal_for(&jwt, group);
+            if result.is_err() && !may_refuse {
+                return Err(RequestError::PermissionsOutdated { node: self.cluster.node() });
+            }
         }
         let principal = match result {
             Ok(principal) => freshness.map(|()| Some(principal))?,

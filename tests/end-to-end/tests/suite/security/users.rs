@@ -4,7 +4,10 @@ use crate::{
     backups::searchable_text,
     monitoring::support_bundle::{assert_absent, unzip},
 };
-use quorate_end_to_end::{BackgroundProcess, binary, commands_of, component, plain_http::send_request, wait};
+use quorate_client::reason;
+use quorate_end_to_end::{
+    BackgroundProcess, Cluster, binary, careless, commands_of, component, plain_http::send_request, wait,
+};
 use serde_json::{Value, json};
 use std::{
     fs,
@@ -230,5 +233,22 @@ async fn users_and_operators_sign_in_and_no_jwt_is_stored() {
         let found =
             [log.contains(secret), any_file_contains(&data, secret), any_file_contains(&archive, secret)];
         assert_eq!(found, [false; 3], "{secret}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restarted_node_refuses_an_unknown_key_only_once_it_has_reached_a_quorum() {
+    let mut cluster = Cluster::start().await;
+    careless::deploy(&cluster).await;
+    (1..=3).for_each(|node| cluster.node_mut(node).kill());
+    for (started, expected) in [(1, reason::RIGHTS_OUTDATED), (2, reason::TOKEN_INVALID)] {
+        cluster.node_mut(started).start();
+        wait::until(expected, async || {
+            cluster.status(1).await?;
+            let result = careless::User::new(cluster.channel(1).await, "ada", &[2; 32]).query("").await;
+            assert!(started > 1 || result != Err(reason::TOKEN_INVALID.to_owned()), "the key may be new");
+            if result == Err(expected.to_owned()) { Ok(()) } else { Err(format!("{result:?}")) }
+        })
+        .await;
     }
 }
