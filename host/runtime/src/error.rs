@@ -542,7 +542,8 @@ impl RequestError {
             }
             Self::IssuerExists { .. } => "choose another name, or pass `--replace`".to_owned(),
             Self::UserRateExceeded(_) => {
-                "retry after the given delay; an admin can raise the issuer's `--rate`, or add a namespace token".to_owned()
+                "retry after the given delay; an admin can raise the issuer's `--rate` or the tenant's quota, or, for Nacos, \
+                 add a namespace token".to_owned()
             }
             Self::UserStreamsExceeded { .. } => "close the live queries that are no longer needed".to_owned(),
             Self::RateExceeded { tenant, .. } => format!(

@@ -7,6 +7,7 @@ use crate::{ApiError, api::Api, api_request::impl_api_request, auth::AuthContext
 use quorate_catalog::ShardedGroup;
 use quorate_proto::v1;
 use quorate_runtime::{Deadline, RangesView};
+use quorate_types::GroupName;
 
 impl_api_request! {
     v1::ListRangesRequest => ListRanges, name by authorize_group;
@@ -79,8 +80,9 @@ impl Api {
         request: v1::SplitRangeRequest,
         deadline: Deadline,
     ) -> Result<v1::SplitRangeResponse, ApiError> {
-        let name = validate::name("name", &request.name)?;
+        let name: GroupName = validate::name("name", &request.name)?;
         validate::routing_key("at", request.at())?;
+        self.node.quotas.admit_reserve(name.tenant(), deadline).await?;
         let split = self.node.ranges.split(&name, request.at, deadline).await?;
         Ok(v1::SplitRangeResponse { resharding: Some(messages::resharding(&name, &split)) })
     }

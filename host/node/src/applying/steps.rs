@@ -64,7 +64,8 @@ impl<W> RunningReplica<W> {
             return Ok(());
         }
         self.applying_requests = requests;
-        self.replica.count_exactly(self.lifecycle.is_leader() && self.limiter.meter().has_storage_limit());
+        self.replica
+            .count_exactly(self.lifecycle.is_leader() && self.limiter.meter().storage_limit().is_some());
         let code = self.replica.code();
         let stale_bytes = (planted!(TimerGrowthUncounted) && matches!(entry.body, EntryBody::Timers { .. }))
             .then(|| self.replica.stored_size().plugin_bytes);

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 /// A group is reported once it has been throttled for this long. Bursts are what rate limits are for.
 const DURATION_MIN: Duration = Duration::from_secs(10);
-/// The throttling has ended once nothing was refused or delayed for this long.
-const GAP_MAX: Duration = Duration::from_secs(5);
+/// The throttling has ended once nothing was refused or delayed for this long. It exceeds a courier's backoff.
+const GAP_MAX: Duration = Duration::from_secs(7);
 
 /// Why a group's commands, queries, timers or calls are refused or delayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,7 +79,7 @@ mod tests {
     #[test]
     fn only_lasting_throttling_is_reported() {
         let mut periods = ThrottledPeriods::default();
-        let reported = [0, 8, 12, 16, 18, 24].map(Duration::from_secs).map(|now| {
+        let reported = [0, 8, 14, 16, 18, 26].map(Duration::from_secs).map(|now| {
             periods.record(now, ThrottleCause::FuelQuota);
             periods.lasting_cause(now).is_some()
         });

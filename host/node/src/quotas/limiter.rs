@@ -250,7 +250,11 @@ impl Limiter {
             if let Some(command) = command
                 && let Some(user) = command.caller().filter(|caller| caller.is_user())
             {
-                self.meter.users().charge(now(), user, (RequestKind::Command, command.size()), call, spent);
+                let (now, mut users) = (now(), self.meter.users());
+                users.charge(now, user, (RequestKind::Command, command.size()), call, spent);
+                if matches!(command, Command::ApplyKeyed(_)) {
+                    users.charge_key(now, user, call);
+                }
             }
             let (_, count, fuel) = &mut usage[command.map_or(Traffic::Plugin, traffic_of) as usize];
             (*count, *fuel) = (*count + 1, fuel.saturating_add(spent));

@@ -110,8 +110,9 @@ impl Meter {
         self.users.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn fuel_per_second_max(&self) -> Option<u64> {
-        Some(self.cluster_limits.fuel.load(Relaxed)).filter(|max| *max > 0)
+    pub(super) fn rates_max(&self) -> Rates<Option<u64>> {
+        let limit = |max: &AtomicU64| Some(max.load(Relaxed)).filter(|max| *max > 0);
+        Rates { commands: limit(&self.cluster_limits.commands), fuel: limit(&self.cluster_limits.fuel) }
     }
 
     pub(super) fn set_storage_limit(&self, bytes_max: Option<u64>) {
@@ -130,8 +131,8 @@ impl Meter {
             .fetch_update(Relaxed, Relaxed, |bytes| Some(bytes.saturating_add(after).saturating_sub(before)));
     }
 
-    pub(crate) fn has_storage_limit(&self) -> bool {
-        self.stored_bytes_max.load(Relaxed) != u64::MAX
+    pub(crate) fn storage_limit(&self) -> Option<u64> {
+        Some(self.stored_bytes_max.load(Relaxed)).filter(|max| *max != u64::MAX)
     }
 
     /// Whether a copy of any of the tenant's instances would fit into its memory quota.

@@ -15,10 +15,6 @@ const UNLIMITED: u64 = u64::MAX;
 /// The balance is kept in thousandths of a token, so a rate of N tokens per second adds N to it every
 /// millisecond.
 const UNITS_PER_TOKEN: i64 = 1_000;
-/// The maximum debt of clients, in seconds at the current rate. Any debt beyond that is forgiven.
-const CLIENT_DEBT_SECONDS_MAX: i64 = 60;
-/// The same for all other balances. It is higher, because one entry can fire hundreds of timers.
-const DEBT_SECONDS_MAX: i64 = 3_600;
 /// The shortest retry delay that is returned. After a shorter one, the bucket would still be almost empty.
 const RETRY_DELAY_MIN_MS: u64 = 50;
 
@@ -34,7 +30,8 @@ pub enum Traffic {
 /// A lock-free token bucket for one resource (commands or fuel) on this node.
 ///
 /// The burst size is one second's worth of tokens. A request is admitted as long as the balance is positive,
-/// and may drive it negative, because a command's fuel cost is known only after it has run.
+/// and may drive it negative, because a command's fuel cost is known only after it has run. Debt is never forgiven, or
+/// repeated bursts would exceed the rate.
 #[derive(Debug)]
 pub(super) struct TokenBucket {
     /// The usage since the last call of `take_usage`. It is counted even without a limit.
@@ -128,16 +125,12 @@ impl TokenBucket {
         }
         let gained = to_i64_saturating((now_ms - refilled_at_ms).saturating_mul(rate));
         let capacity = to_i64_saturating(rate).saturating_mul(UNITS_PER_TOKEN);
-        let refill = |balance: &AtomicI64, debt_seconds_max: i64| {
-            let balance_min = capacity.saturating_mul(-debt_seconds_max);
-            update(balance, |balance| balance.max(balance_min).saturating_add(gained).min(capacity));
-        };
-        refill(&self.balance, DEBT_SECONDS_MAX);
+        let refill =
+            |balance: &AtomicI64| update(balance, |balance| balance.saturating_add(gained).min(capacity));
+        refill(&self.balance);
         let is_repaid = self.balance.load(Relaxed) > 0;
-        for (balance, debt_seconds_max) in
-            self.own_balances.iter().zip([CLIENT_DEBT_SECONDS_MAX, DEBT_SECONDS_MAX])
-        {
-            refill(balance, debt_seconds_max);
+        for balance in &self.own_balances {
+            refill(balance);
             // Using the half that nobody else wanted leaves no debt.
             if is_repaid {
                 balance.fetch_max(0, Relaxed);
@@ -219,13 +212,13 @@ mod tests {
     }
 
     #[test]
-    fn debt_is_capped_at_one_minute() {
+    fn burst_is_repaid_in_full() {
         let bucket = bucket_with_rate(10);
         assert_eq!(bucket.check(Traffic::Client, at(0)), Ok(()));
         bucket.charge(Traffic::Client, 1_000_000);
         count_admitted(&bucket, 1, 2);
         let wait = bucket.check(Traffic::Client, at(2)).expect_err("the bucket is still in debt");
-        assert!(wait <= Duration::from_secs(60), "{wait:?}");
+        assert_eq!(wait, Duration::from_millis(99_998_998));
     }
 
     #[test]

@@ -7,6 +7,9 @@
 //! - A command stops all others of its group while it runs. What it costs beyond an ordinary command adds to a second
 //!   debt, which is repaid far more slowly. Commands of 200 million fuel can follow every 19 seconds, for example.
 //!
+//! If the tenant has quotas on commands or storage, two more debts keep a user's commands and idempotency keys to a share
+//! of them.
+//!
 //! A query can run beside others. So the queries of a user who has recently been costly move to the [slow lane](Lane),
 //! instead of being rationed like commands. The limits below are for the default request rate, and grow with a higher
 //! one. Times are monotonic.
@@ -21,7 +24,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 const FUEL_PER_BYTE: u64 = 50;
 /// The rate at which the first debt is repaid: about a tenth of a core.
 const FUEL_PER_SECOND: u64 = 500_000_000;
-/// That rate is at most `1 / TENANT_SHARE_DIVISOR` of the tenant's fuel quota.
+/// A user gets at most `1 / TENANT_SHARE_DIVISOR` of each of the tenant's quotas.
 const TENANT_SHARE_DIVISOR: u64 = 4;
 /// The time to repay the first debt, above which requests wait. Reruns of live queries wait at half of it, which
 /// leaves room for the user's own commands.
@@ -31,8 +34,13 @@ const ORDINARY_FUEL_MAX: u64 = 10_000_000;
 /// The rate at which the second debt is repaid, and the time to repay it above which commands wait.
 const LONG_COMMAND_FUEL_PER_SECOND: u64 = 10_000_000;
 const LONG_COMMAND_BURST: Duration = Duration::from_secs(25);
+/// The stored size of an idempotency key without its outcome, roughly.
+const KEY_BYTES: u64 = 128;
+/// A user's keys may fill their share of the storage quota in this time: their default retention, plus the burst.
+const KEY_PERIOD: Duration = Duration::from_secs(360);
+const KEY_BURST: Duration = Duration::from_secs(60);
 /// Any debt that would take longer to repay is forgiven.
-const DEBT_MAX: Duration = Duration::from_secs(120);
+const DEBT_MAX: Duration = KEY_PERIOD;
 /// A user whose first debt exceeds this stays in the slow lane for `SLOW_LANE_TIME`. It allows a few pages of
 /// rows at once.
 const FAST_LANE_FUEL_MAX: u64 = 60_000_000;
@@ -67,17 +75,17 @@ pub enum RequestKind {
 
 #[derive(Debug, Default)]
 struct Debt {
-    fuel_per_second: u64,
+    per_second: u64,
     repaid_at: Duration,
 }
 
 impl Debt {
-    fn time_for(&self, fuel: u64) -> Duration {
-        Duration::from_micros(fuel.saturating_mul(1_000_000) / self.fuel_per_second.max(1))
+    fn time_for(&self, amount: u64) -> Duration {
+        Duration::from_micros(amount.saturating_mul(1_000_000) / self.per_second.max(1))
     }
 
-    fn add(&mut self, now: Duration, fuel: u64) {
-        self.repaid_at = (self.repaid_at.max(now) + self.time_for(fuel)).min(now + DEBT_MAX);
+    fn add(&mut self, now: Duration, amount: u64) {
+        self.repaid_at = (self.repaid_at.max(now) + self.time_for(amount)).min(now + DEBT_MAX);
     }
 
     fn check(&self, allowed_until: Duration, quota: &'static str) -> Result<(), RateExceeded> {
@@ -85,7 +93,7 @@ impl Debt {
         if retry_after.is_zero() {
             Ok(())
         } else {
-            Err(RateExceeded { quota, max: self.fuel_per_second, retry_after })
+            Err(RateExceeded { quota, max: self.per_second, retry_after })
         }
     }
 }
@@ -94,6 +102,8 @@ impl Debt {
 struct Budget {
     all: Debt,
     long_commands: Debt,
+    commands: Debt,
+    key_bytes: Debt,
     slow_until: Duration,
     /// The start times of the running requests, by `RequestKind`.
     running: [Vec<Duration>; 2],
@@ -105,9 +115,16 @@ struct Budget {
 impl Budget {
     fn is_in_use(&self, now: Duration) -> bool {
         let running_until = self.running.iter().flatten().map(|start| *start + RUNNING_TIME_MAX);
-        let mut ends =
-            running_until.chain([self.all.repaid_at, self.long_commands.repaid_at, self.slow_until]);
+        let debts = [&self.all, &self.long_commands, &self.commands, &self.key_bytes];
+        let mut ends = running_until.chain(debts.map(|debt| debt.repaid_at)).chain([self.slow_until]);
         self.requests > 0 || ends.any(|end| end > now)
+    }
+}
+
+fn outcome_bytes(call: &Call) -> usize {
+    match &call.outcome {
+        Outcome::Reply(bytes) | Outcome::Rejection(bytes) => bytes.len(),
+        _ => 0,
     }
 }
 
@@ -129,17 +146,20 @@ impl UserBudgets {
         fuel: u64,
     ) {
         let Some(budget) = self.budgets.get_mut(user.name()) else { return };
-        let outcome_bytes = match &call.outcome {
-            Outcome::Reply(bytes) | Outcome::Rejection(bytes) => bytes.len(),
-            _ => 0,
-        };
         let event_bytes: usize = call.events.iter().map(|event| event.payload.len()).sum();
-        let cost = fuel + (request_bytes + outcome_bytes + event_bytes) as u64 * FUEL_PER_BYTE;
+        let cost = fuel + (request_bytes + outcome_bytes(call) + event_bytes) as u64 * FUEL_PER_BYTE;
         budget.all.add(now, cost);
         if kind == RequestKind::Command {
             budget.long_commands.add(now, cost.saturating_sub(ORDINARY_FUEL_MAX));
         } else if budget.all.repaid_at > now + budget.all.time_for(FAST_LANE_FUEL_MAX) {
             budget.slow_until = now + SLOW_LANE_TIME;
+        }
+    }
+
+    /// Charges the storage of a call's idempotency key.
+    pub(super) fn charge_key(&mut self, now: Duration, user: &Caller, call: &Call) {
+        if let Some(budget) = self.budgets.get_mut(user.name()).filter(|_| call.duplicate_of.is_none()) {
+            budget.key_bytes.add(now, KEY_BYTES + outcome_bytes(call) as u64);
         }
     }
 
@@ -185,9 +205,13 @@ impl UserRequest {
                 retry_after: RUNNING_TIME_MAX,
             });
         }
-        let tenant_share = meter.fuel_per_second_max().map_or(u64::MAX, |max| max / TENANT_SHARE_DIVISOR);
-        budget.all.fuel_per_second = scaled(FUEL_PER_SECOND).min(tenant_share);
-        budget.long_commands.fuel_per_second = scaled(LONG_COMMAND_FUEL_PER_SECOND);
+        let (rates, share) = (meter.rates_max(), |max: Option<u64>| {
+            max.map_or(u64::MAX, |max| max.div_ceil(TENANT_SHARE_DIVISOR))
+        });
+        budget.all.per_second = scaled(FUEL_PER_SECOND).min(share(rates.fuel));
+        budget.commands.per_second = share(rates.commands);
+        budget.key_bytes.per_second = share(meter.storage_limit()).div_ceil(KEY_PERIOD.as_secs());
+        budget.long_commands.per_second = scaled(LONG_COMMAND_FUEL_PER_SECOND);
         budget.running_max = scaled(RUNNING_MAX);
         (budget.requests, budget.queued_bytes) = (budget.requests + 1, budget.queued_bytes + bytes);
         drop(users);
@@ -203,6 +227,8 @@ impl UserRequest {
         self.with_budget(|budget| {
             if kind == RequestKind::Command {
                 budget.long_commands.check(now + LONG_COMMAND_BURST, "user_long_command_fuel_per_second")?;
+                budget.key_bytes.check(now + KEY_BURST, "user_key_bytes_per_second")?;
+                budget.commands.check(now + BURST, "user_commands_per_second")?;
             }
             budget.all.check(now + BURST, "user_fuel_per_second")?;
             let running = &mut budget.running[kind as usize];
@@ -217,6 +243,7 @@ impl UserRequest {
                 });
             }
             running.push(now);
+            budget.commands.add(now, (kind == RequestKind::Command).into());
             Ok(())
         })?;
         self.started = Some((kind, now));

@@ -17,6 +17,10 @@ const UPGRADE_BYTES_MAX: i64 = 4 << 10;
 /// Clients' commands can send messages only while the outbox of a full group is smaller than this.
 const OUTBOX_BYTES_MAX: u64 = 256 << 10;
 
+/// Once the sessions of a full group cache this much, their commands can have only small outcomes.
+const CACHED_BYTES_MAX: u64 = 1 << 20;
+const SMALL_OUTCOME_BYTES_MAX: usize = 256;
+
 /// The state of a full group: one whose tenant has reached its quota, and which accepts only commands that do
 /// not grow it. Like all of [`AppliedPoint`], it is replicated.
 ///
@@ -32,8 +36,8 @@ pub struct QuotaFull {
     pub bytes: u64,
     /// An upper bound on the state's growth since the group became full, in bytes. Negative if it has shrunk.
     pub growth_bytes: i64,
-    /// Whether the rules of level 18 apply: outcomes of messages may use the reserve, while clients' new messages and
-    /// migrations are limited.
+    /// Whether the rules of level 18 apply: outcomes of messages may use the reserve, while clients' new messages,
+    /// cached replies and migrations are limited.
     pub covers_messages: bool,
 }
 
@@ -73,6 +77,17 @@ impl QuotaFull {
     /// Whether a client's command may add messages to an outbox of this size.
     pub(crate) fn admits_messages(&self, outbox_bytes: u64) -> bool {
         !self.covers_messages || outbox_bytes < OUTBOX_BYTES_MAX
+    }
+
+    /// Whether sessions that cache `cached_bytes` may add an outcome of this size.
+    pub(crate) fn admits_cached(&self, cached_bytes: u64, outcome_bytes: usize) -> bool {
+        !self.covers_messages || cached_bytes < CACHED_BYTES_MAX || outcome_bytes <= SMALL_OUTCOME_BYTES_MAX
+    }
+
+    /// Returns whether `bytes` exceed a quota of `max` together with its reserve.
+    #[must_use]
+    pub fn exceeds_reserve(bytes: u64, max: u64) -> bool {
+        bytes.saturating_sub(max) >= Self::new(max).reserve_bytes().unsigned_abs()
     }
 
     /// Returns whether a migration that grows the store by `bytes` fits into the reserve, and if so accounts for it.

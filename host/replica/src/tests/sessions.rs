@@ -323,3 +323,16 @@ fn session_operations_change_the_digest() {
         }
     }
 }
+
+#[test]
+fn sessions_of_a_full_group_stop_caching_large_replies_from_level_18() {
+    for covers_messages in [false, true] {
+        let mut host = Host::new(MachineKind::Store);
+        host.append(EntryBody::Order { time_ms: 7, order: Order::Full { bytes: 0, covers_messages } });
+        let refused = ["reply 600000", "reply 600000", "reply 600000", "reply 10"].map(|command| {
+            let command = ticketed(open(&mut host), 1, command);
+            apply(&mut host, &[command]).commands[0].outcome == Outcome::Full
+        });
+        assert_eq!(refused, [false, false, covers_messages, false]);
+    }
+}

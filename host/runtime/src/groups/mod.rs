@@ -134,6 +134,7 @@ impl Groups {
             sharding: _,
         } = create;
         let (kind, digest) = self.find_plugin(&plugin, deadline).await?;
+        self.quotas.admit_reserve(name.tenant(), deadline).await?;
         if kind == MachineKind::Memory {
             self.quotas.admit_memory_machine(name.tenant(), deadline).await?;
         }

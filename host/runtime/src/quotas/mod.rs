@@ -3,6 +3,7 @@
 
 mod enforcement;
 mod management;
+mod reserves;
 mod slots;
 mod tasks;
 mod throttling;

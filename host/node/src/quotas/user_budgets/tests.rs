@@ -66,3 +66,25 @@ fn queued_bytes_are_bounded_and_abandoned_requests_still_count_as_running() {
         [false, true, true]
     );
 }
+
+#[test]
+fn user_gets_a_quarter_of_the_command_quota_of_the_tenant() {
+    let (meter, quota) = (Arc::<Meter>::default(), Rates { commands: Some(16), fuel: None });
+    meter.set_rate_limits(quota, quota);
+    assert_eq!(admitted(&meter, &user("ada"), RequestKind::Command, (1, 0)), 408);
+    assert_eq!(admitted(&meter, &user("bob"), RequestKind::Query, (1, 0)), 2_000);
+}
+
+#[test]
+fn keys_of_one_user_fill_a_quarter_of_the_storage_quota_before_they_expire() {
+    let (meter, ada) = (Arc::<Meter>::default(), user("ada"));
+    meter.set_storage_limit(Some(2_000_000));
+    let call = Call::from_outcome(Outcome::Reply(vec![0; 10_000].into()));
+    let run = |seconds| {
+        let now = START + Duration::from_secs(seconds);
+        UserRequest::open(meter.clone(), now, &ada, 0).unwrap().try_start(now, RequestKind::Command).ok()?;
+        meter.users().charge_key(now, &ada.identity, &call);
+        Some(())
+    };
+    assert_eq!((0..300).filter_map(run).count(), 50);
+}

@@ -132,3 +132,15 @@ async fn group_that_is_full_of_pending_calls_logs_their_outcomes() {
     .await;
     expect_full(&cluster, false, "increment", new_counter).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tenant_beyond_its_reserve_gets_no_other_from_a_split_or_a_new_group() {
+    let cluster = start("", "careless", "--stored-bytes 1000000").await;
+    submit(&cluster, "store", json!({"rows": 29})).await;
+    json(&cluster, "group shard test/app --fixed");
+    expect_stored_bytes(&cluster, size_of_rows(30)).await;
+    for line in ["group split test/app --at m", "group create test/more --plugin test/careless@1"] {
+        let output = cluster.quorate(&line.split(' ').collect::<Vec<_>>());
+        assert!(output.stderr.contains("and the reserve"), "{line}: {}", output.stderr);
+    }
+}
