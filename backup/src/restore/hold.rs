@@ -21,20 +21,23 @@ pub(super) enum ReplacedOutbox {
 }
 
 impl ReplacedOutbox {
-    /// Holds the new outbox unless the old one is known to be released, because a call cannot be taken back.
+    /// Holds the new outbox if the old one is known to be held. A recovery from an outage must not stop all messages.
     pub(super) fn apply(self, plan: &GroupPlan, state: &mut ImportableState, warnings: &mut Vec<String>) {
-        let cause = match self {
-            Self::NotHeld => return,
-            Self::Held => "that of the replaced group was",
-            Self::Unknown => "the replaced group did not report whether its own was",
-        };
-        let messages = &mut state.summary.tables.messages;
-        if !messages.outbox.is_held() {
-            *messages = mem::take(messages).held();
-            warnings.push(format!(
-                "the outbox is held, because {cause}; to let the group send, run `quorate group outbox {} --release`",
-                plan.name
-            ));
+        let (messages, name) = (&mut state.summary.tables.messages, &plan.name);
+        match self {
+            _ if messages.outbox.is_held() => {}
+            Self::NotHeld => {}
+            Self::Held => {
+                *messages = mem::take(messages).held();
+                warnings.push(format!(
+                    "the outbox is held, because that of the replaced group was; to let the group send, run \
+                     `quorate group outbox {name} --release`"
+                ));
+            }
+            Self::Unknown => warnings.push(format!(
+                "the replaced group did not report whether its outbox was held; if it was, run \
+                 `quorate group outbox {name} --hold`"
+            )),
         }
     }
 }

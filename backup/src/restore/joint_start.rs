@@ -4,12 +4,9 @@
 //! restored group and one that is being replaced.
 
 use super::{RestoreReport, Restorer, group::GroupPlan};
-use crate::{BackupError, Result, archive::logical_identity, capture::poll_node, nodes};
+use crate::{BackupError, Result, capture::poll_node, nodes};
 use futures::future::join_all;
-use quorate_proto::{
-    errors,
-    v1::{ExportCatalogRequest, FollowCursor, Group, follow_response::Part},
-};
+use quorate_proto::v1::{FollowCursor, Group, follow_response::Part};
 use quorate_types::Level;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,8 +26,6 @@ pub(super) struct JointStart {
     members: BTreeSet<String>,
     /// The members that are paused only until all exist.
     waiting: Vec<String>,
-    /// The groups that an interrupted run may have left paused, and that this run does not resume.
-    pub(super) stranded: Vec<(String, BackupError)>,
 }
 
 /// A group that an earlier run restored.
@@ -73,7 +68,7 @@ impl JointStart {
             plan.paused |= is_member(plan);
             plan.restored_with = restored_with.clone();
         }
-        Self { members, waiting, stranded: Vec::new() }
+        Self { members, waiting }
     }
 
     /// Adds the groups of `tenant` that failed in planning, so that the others do not start without them.
@@ -132,42 +127,10 @@ impl Restorer {
         tenants
     }
 
-    /// Returns a failure for each `skipped` group that should run, but is paused and not part of `start`. Resuming it
-    /// could lift an operator's pause, which looks the same.
-    pub(super) async fn find_stranded(
-        &self,
-        tenant: &str,
-        start: &JointStart,
-        skipped: &[SkippedGroup],
-    ) -> Result<Vec<(String, BackupError)>> {
-        let paused = skipped.iter().filter(|group| group.is_paused && !group.plan.paused);
-        let mut names: Vec<_> = paused
-            .map(|group| group.plan.name.to_string())
-            .filter(|name| !start.members.contains(name))
-            .collect();
-        if !names.is_empty() {
-            // A listing does not tell a group's own pause from its tenant's.
-            let request = ExportCatalogRequest { tenant: tenant.to_owned(), ..Default::default() };
-            let catalog = self.client.export_catalog(request).await?;
-            let paused = catalog.groups.iter().filter(|group| catalog.paused_groups.contains(&group.id));
-            let paused: BTreeSet<_> = paused.filter_map(logical_identity).map(|(name, _)| name).collect();
-            names.retain(|name| paused.contains(name.as_str()));
-        }
-        let failure = |name: String| {
-            let error = BackupError::new(errors::PAUSED, "its state is complete, but it is still paused")
-                .with_cause("an earlier restore ended before it resumed the group, or an operator paused it")
-                .with_remedy(format!(
-                    "run `quorate group resume {name}`, or add --paused to leave it paused"
-                ));
-            (name, error)
-        };
-        Ok(names.into_iter().map(failure).collect())
-    }
-
     /// Resumes the groups, unless one of them failed. Not cancellable, because a later run would leave the rest paused.
     pub(super) async fn start_jointly(
         &self,
-        JointStart { members, mut waiting, .. }: JointStart,
+        JointStart { members, mut waiting }: JointStart,
         report: &mut RestoreReport,
     ) {
         for restored in &mut report.groups {

@@ -83,14 +83,10 @@ impl Restorer {
         }
         let concurrency = if self.options.replace && plan.access.has_group_quota { 1 } else { IMPORTS_MAX };
         self.import_all(archive, plan.groups, concurrency, &mut report).await;
-        let mut stranded = Vec::new();
-        for mut start in plan.starts {
-            stranded.append(&mut start.stranded);
+        for start in plan.starts {
             self.start_jointly(start, &mut report).await;
         }
         self.restore_quotas(plan.access, &mut report).await;
-        // These groups are complete, so they must not defer the quotas.
-        report.failed.append(&mut stranded);
         if let Some(settings) = plan.settings {
             self.restore_settings(settings, &mut report).await;
         }
@@ -230,7 +226,6 @@ impl Restorer {
             let mut start = JointStart::plan(&mut plans, &skipped, replaces_senders, &mut report.warnings);
             if uses_messages {
                 start.add_failed(&tenant, &report.failed[earlier_failures..]);
-                start.stranded = self.find_stranded(&tenant, &start, &skipped).await?;
             }
             starts.push(start);
             all_plans.append(&mut plans);

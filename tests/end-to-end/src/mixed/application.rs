@@ -230,10 +230,6 @@ impl MixedRun {
         self.check_requests();
         self.payments.model.borrow_mut().after_restore(first_id);
         self.record("restore payouts", &format!("{first_id}..{count} at {time_ms}"));
-        // A fault can keep the replaced group from reporting that its outbox is released.
-        if report.to_string().contains("the outbox is held, because") {
-            self.change_outbox("--release").await;
-        }
         self.admin.ok(&format!("group resume {PAYOUTS_GROUP}")).await;
         let states = self.check_payouts().await;
         let is_restored = |id: &usize| states.contains_key(id);

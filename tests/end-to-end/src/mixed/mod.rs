@@ -267,9 +267,12 @@ impl MixedRun {
         crate::wait::until("the cluster has no problem", async || {
             let problems = self.admin.run("cluster problems").await.map_err(|failure| failure.to_string())?;
             // The calls that the run has dropped stay reported for a while. The models check each outcome.
-            let is_healthy = problems["problems"]
-                .as_array()
-                .is_some_and(|all| all.iter().all(|problem| problem["kind"] == "messages_failed"));
+            let is_healthy = problems["problems"].as_array().is_some_and(|all| {
+                all.iter().all(|problem| {
+                    problem["kind"] == "messages_failed"
+                        && problem.to_string().contains("endpoint:payments with the outcome unknown")
+                })
+            });
             if is_healthy { Ok(()) } else { Err(problems.to_string()) }
         })
         .await;

@@ -16,7 +16,7 @@ use quorate_backup::{
     plan::{Scope, Selector, Target},
     restore::ScopeRequest,
 };
-use quorate_proto::{errors, reason};
+use quorate_proto::errors;
 use quorate_types::GroupName;
 use report::RestoreSummary;
 use std::path::PathBuf;
@@ -100,7 +100,6 @@ pub(super) async fn run(arguments: RestoreArguments, output: Output) -> Result<(
         restorer.restore_scope(&archive, &ScopeRequest { tenant, target: selected, tokens, partial }).await?;
     let written = admin_token.write(&target.server).await;
     let failures = report.failed.len();
-    let are_all_paused = report.failed.iter().all(|(_, error)| error.reason == reason::PAUSED);
     RestoreSummary::new(report, written.clone().unwrap_or_default()).print(output)?;
     written?;
     if failures == 0 {
@@ -108,11 +107,6 @@ pub(super) async fn run(arguments: RestoreArguments, output: Output) -> Result<(
     } else if cancel.is_cancelled() {
         let error = BackupError::new(errors::INTERRUPTED, "the restore was interrupted");
         Err(error.with_remedy("repeat the command with the same options to complete the restore").into())
-    } else if are_all_paused {
-        let error =
-            BackupError::new(errors::RESTORE_INCOMPLETE, "all groups exist, but some are still paused")
-                .with_cause("a restore does not lift a pause that may be an operator's");
-        Err(error.with_remedy("run `quorate group resume` for each of them").into())
     } else {
         let message = format!("{failures} of the groups, plugins, quotas or settings could not be restored");
         Err(BackupError::new(errors::RESTORE_INCOMPLETE, message).into())

@@ -69,12 +69,14 @@ async fn check_spelling(
     let Some(similar) = listed.iter().find(|other| other.rsplit([':', '/']).next() == Some(name)) else {
         return Ok(());
     };
-    if !matches!(Destination::parse(similar), Ok(Destination::Group { tenant, .. }) if is_own(tenant)) {
-        match client.describe_group(&format!("{}/{name}", sender.tenant())).await {
-            Ok(_) => return Ok(()),
-            Err(error) if error.reason == reason::GROUP_NOT_FOUND => {}
-            Err(error) => return Err(error.into()),
-        }
+    // A plugin can use both spellings of a group, which have separate queues.
+    if matches!(Destination::parse(similar), Ok(Destination::Group { tenant, .. }) if is_own(tenant)) {
+        return Ok(());
+    }
+    match client.describe_group(&format!("{}/{name}", sender.tenant())).await {
+        Ok(_) => return Ok(()),
+        Err(error) if error.reason == reason::GROUP_NOT_FOUND => {}
+        Err(error) => return Err(error.into()),
     }
     let message = format!(
         "nothing was dropped: {sender} has no messages to {destination}, only to {}",

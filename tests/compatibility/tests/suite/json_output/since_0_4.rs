@@ -31,7 +31,7 @@ const COMMANDS: &[(i32, &str)] = &[
     (0, "group outbox app-1/probe --hold"),
     (0, "call app-1/probe forward route=r id=a group=other kind=add amount=1"),
     (0, "group outbox app-1/probe"),
-    (0, "group outbox app-1/probe --drop other --accept-loss"),
+    (0, "group outbox app-1/probe --drop app-1/other --accept-loss"),
     (0, "group outbox app-1/probe --release"),
     (0, "group placement app-1/probe --replicas 1"),
     (0, "tenant allow --from shop/sales --to bank/other"),

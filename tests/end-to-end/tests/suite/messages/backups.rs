@@ -26,7 +26,7 @@ pub(super) fn archive(cluster: &Cluster, name: &str) -> String {
 }
 
 /// Starts two unsharded banks. `ada` in `east` has 100, and `bob` in `west` has nothing.
-pub(super) async fn two_banks() -> Cluster {
+async fn two_banks() -> Cluster {
     let cluster = cluster(1).await;
     for (group, command) in [("east", "open ada 100"), ("west", "open bob 0")] {
         create_bank(&cluster, group, "");

@@ -144,8 +144,7 @@ async fn drop_refuses_a_misspelled_destination_but_can_be_repeated() {
         submit(&cluster, "from", command).await;
     }
     let drop_to = |to: &str| run(&cluster, &format!("group outbox test/from --drop {to} --accept-loss"));
-    for (wrong, right) in [("pay", "endpoint:pay"), ("test/pay", "endpoint:pay"), ("test/nowhere", "nowhere")]
-    {
+    for (wrong, right) in [("pay", "endpoint:pay"), ("test/pay", "endpoint:pay")] {
         assert_fails(&drop_to(wrong), &format!("--drop {right} "));
     }
     create_bank(&cluster, "pay", "");

@@ -1,13 +1,13 @@
 //! Tests that a restore neither sends what an operator has stopped, nor leaves groups paused unnoticed.
 
 use super::{
-    backups::{archive, two_banks},
-    cluster, create_bank, expect_account,
+    backups::archive,
+    cluster, create_bank,
     outbox::{expect_backlog, outbox_when},
     submit,
 };
-use crate::api::retained_events::{assert_fails, handle, json, run};
-use quorate_client::{CallOutcome, ClientConfig, reason};
+use crate::api::retained_events::{handle, json, run};
+use quorate_client::{CallOutcome, ClientConfig};
 use quorate_end_to_end::{Cluster, component, precompile, skip_if_unbuildable, wait};
 use serde_json::json;
 use tokio::time::timeout;
@@ -37,38 +37,17 @@ async fn replacement_keeps_the_hold() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replacement_of_an_unavailable_sender_is_held() {
+async fn replacement_of_an_unavailable_sender_warns_about_its_hold() {
     let mut cluster = cluster(3).await;
     let archive = archive(&cluster, "archive");
     create_bank(&cluster, "from", "--nodes 3");
     json(&cluster, &format!("backup create {archive} test/from"));
     json(&cluster, "group outbox test/from --hold");
     cluster.node_mut(3).terminate();
-    json(&cluster, &format!("backup restore {archive} test/from --replace --nodes 1"));
+    let report = json(&cluster, &format!("backup restore {archive} test/from --replace --nodes 1"));
+    assert!(report.to_string().contains("test/from --hold"), "{report}");
     let outbox = outbox_when(&cluster, "the group responds", |outbox| outbox["missing"] == json!([])).await;
-    assert_eq!(outbox["held"], true);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn repeated_restore_fails_while_partners_stay_paused() {
-    let cluster = two_banks().await;
-    let archive = archive(&cluster, "archive");
-    json(&cluster, "tenant create test");
-    submit(&cluster, "east", "transfer ada west bob 30").await;
-    expect_account(&cluster, "east", "ada", "70 0 0").await;
-    json(&cluster, &format!("backup create {archive} --tenant test"));
-    let restore = format!("backup restore {archive} --tenant test");
-    // A restore that is killed after its imports leaves the same state.
-    json(&cluster, &format!("{restore} --replace --paused"));
-    json(&cluster, &format!("{restore} --paused"));
-    for remedy in ["group resume test/east", "group resume test/west"] {
-        let output = run(&cluster, &restore);
-        assert_fails(&output, reason::RESTORE_INCOMPLETE);
-        assert_fails(&output, remedy);
-        json(&cluster, remedy);
-    }
-    json(&cluster, "tenant pause test");
-    assert_eq!(json(&cluster, &restore)["failed"], json!([]));
+    assert_eq!(outbox["held"], false);
 }
 
 /// Acts as the gateway until the outbox is empty, and checks that its only call is the payout `id`.
