@@ -4,20 +4,14 @@
 //! and starts from zero after an election.
 
 use crate::{
-    Deadline, RequestError,
-    catalog::Catalog,
-    cluster::{Cluster, JoinState},
-    replicas::Registry,
-    resharding::Resharders,
+    Deadline, RequestError, catalog::Catalog, cluster::Cluster, replicas::Registry, resharding::Resharders,
 };
 use futures::{StreamExt, stream};
 use quorate_catalog::{CatalogReply, Change, Group, LifecycleChange};
-use quorate_node::storage_admission::{Occupants, UsageAtDeletion, is_negligible};
+use quorate_node::storage_admission::{Occupants, is_negligible, undeleted_bytes_max};
 use quorate_proto::peer::v1::range_request::Ask;
 use quorate_types::{GroupId, GroupName};
 use std::{sync::Arc, time::Duration};
-use tokio::sync::Mutex;
-use tokio_util::sync::CancellationToken;
 
 /// The maximum number of leaders that one measurement calls concurrently.
 const CALLS_MAX: usize = 32;
@@ -30,39 +24,15 @@ pub struct StorageAdmission {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) registry: Arc<Registry>,
     pub(crate) resharders: Arc<Resharders>,
-    /// Locked during a measurement, so that an undeletion waits for it.
-    pub(crate) deletions: Mutex<UsageAtDeletion>,
 }
 
-crate::thread_safety::impl_send_sync!(StorageAdmission { cluster, catalog, registry, resharders, deletions });
+crate::thread_safety::impl_send_sync!(StorageAdmission { cluster, catalog, registry, resharders });
 
 impl StorageAdmission {
-    /// Measures a tenant whenever it deletes a group, until the node stops.
-    pub(crate) async fn run(self: Arc<Self>, stopping: CancellationToken) {
-        let follow = async {
-            // A joining node has no replica of the catalog yet.
-            let _ = self.cluster.join_state.subscribe().wait_for(|state| *state == JoinState::Joined).await;
-            let applied =
-                self.registry.get(GroupId::CATALOG).map(|catalog| catalog.shared.applied.subscribe());
-            let Some(mut applied) = applied else { return };
-            while applied.changed().await.is_ok() {
-                self.measure_deletions().await;
-            }
-        };
-        stopping.run_until_cancelled(follow).await;
-    }
-
-    async fn measure_deletions(&self) {
-        let mut deletions = self.deletions.lock().await;
-        for (tenant, groups) in deletions.take_unmeasured(&self.cluster.catalog_state()) {
-            deletions.record(tenant, self.stored_bytes(groups).await);
-        }
-    }
-
     /// Checks whether a deleted group may return to service.
     ///
     /// # Errors
-    /// If its tenant has used the group's space since the deletion.
+    /// If its tenant's storage quota has no room for it.
     pub async fn admit_undelete(&self, name: &GroupName, deadline: Deadline) -> Result<(), RequestError> {
         let Some(quota_bytes) = self.quota_bytes(name) else { return Ok(()) };
         let change = Change::Lifecycle(LifecycleChange::Undelete(name.clone()));
@@ -71,8 +41,7 @@ impl StorageAdmission {
         let Ok(CatalogReply::Group(group)) = self.catalog.dry_run(&self.catalog.command_for(change)) else {
             return Ok(());
         };
-        self.measure_deletions().await;
-        let bytes_max = self.deletions.lock().await.bytes_max(name.tenant(), quota_bytes);
+        let bytes_max = undeleted_bytes_max(quota_bytes);
         let advice = "; raise the quota or delete data now, because deleted groups are purged within seconds while \
                       their tenant exceeds it";
         self.admit(&group, quota_bytes, bytes_max, advice).await
@@ -117,8 +86,9 @@ impl StorageAdmission {
         let deadline = Deadline::after(MEASUREMENT_TIMEOUT);
         let measure = |group| async move {
             match self.resharders.call(group, Ask::Outbox(true), deadline).await {
-                Ok(reply) => reply.bytes,
-                Err(_) => {
+                // A node of release 0.4.0 reports no size.
+                Ok(reply) if reply.bytes > 0 => reply.bytes,
+                _ => {
                     self.registry.get(group).map_or(0, |replica| replica.shared.progress().size.total_bytes())
                 }
             }

@@ -232,7 +232,6 @@ impl SharedHandles {
             catalog: catalog.clone(),
             registry: registry.clone(),
             resharders: resharders.clone(),
-            deletions: Default::default(),
         });
         let reports =
             Arc::new(SurveyResponder::new(leadership.clone(), self.background.clone(), tasks.clone()));

@@ -64,8 +64,8 @@ async fn undelete_is_refused_only_if_the_space_was_used_again() {
     fixture.ok("tenant quota test --stored-bytes 60000");
     fixture.ok("group undelete test/other");
 
-    // The tenant is already far above its quota when it deletes both groups.
-    fixture.ok("tenant quota test --stored-bytes 10000");
+    // The tenant is already a little above its quota when it deletes both groups.
+    fixture.ok("tenant quota test --stored-bytes 50000");
     for command in ["delete test/pairs", "delete test/other", "undelete test/pairs", "undelete test/other"] {
         fixture.ok(&format!("group {command}"));
     }
