@@ -44,6 +44,11 @@ impl ReplicaUsage {
         self.size.total_bytes().max(full.map_or(0, |full| full.current_bytes()))
     }
 
+    fn unverified_bytes(&self) -> u64 {
+        let is_unknown = !self.has_caught_up() || (self.size.is_outdated && self.size.follows_entries);
+        self.size.unverified_bytes.max(if is_unknown { self.stored_bytes() } else { 0 })
+    }
+
     /// Whether a timer entry would free storage. Retained events and idempotency keys expire only when an entry is
     /// applied, and an idle group gets none.
     fn needs_expiry(&self, catalog: &CatalogState, wall_ms: u64) -> bool {
@@ -80,7 +85,7 @@ impl LocalTenant {
     fn stored(&self) -> StoredBytes {
         self.leaders().fold(StoredBytes::default(), |sum, replica| StoredBytes {
             counted: sum.counted.saturating_add(replica.stored_bytes()),
-            unverified: sum.unverified.saturating_add(replica.size.unverified_bytes),
+            unverified: sum.unverified.saturating_add(replica.unverified_bytes()),
         })
     }
 
@@ -165,12 +170,10 @@ impl TenantState {
             replica.applied.full.is_some()
                 && (replica.kind == MachineKind::Store || memory.is_full == Some(false))
         });
-        // A purge cannot be undone, so it waits until the sizes are known.
+        // A purge cannot be undone, so it needs sizes that are known.
+        let verified_bytes = stored.counted.saturating_sub(stored.unverified);
         let needs_storage = tenant.leaders().next().is_some()
-            && tenant.leaders().all(|replica| {
-                replica.has_caught_up() && !(replica.size.is_outdated && replica.size.follows_entries)
-            })
-            && max.is_some_and(|max| stored.counted > if is_full { low_watermark(max) } else { max });
+            && max.is_some_and(|max| verified_bytes > if is_full { low_watermark(max) } else { max });
         effects.extend(self.eviction.measure(deleted.filter(|_| needs_storage)).map(QuotaEffect::Evict));
         [storage, memory]
     }

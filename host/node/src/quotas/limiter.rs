@@ -29,7 +29,7 @@ const THROTTLED_TIMER_DELAY: Duration = Duration::from_millis(100);
 /// Generous bounds for the speed of a plugin.
 const FUEL_PER_MICROSECOND_MIN: u64 = 1_000;
 const FUEL_PER_MICROSECOND_MAX: u64 = 5_000;
-/// The charge for a refused command that a memory machine can undo only by rebuilding its instance.
+/// What a user pays for a refused command that a memory machine can undo only by rebuilding its instance.
 const REBUILD_FUEL: u64 = 100_000_000;
 
 /// The limits of one replica, which its applier shares with the request handlers. Times are monotonic, and a `now`
@@ -191,9 +191,6 @@ impl Limiter {
     fn known_fuel(&self, call: &Call) -> Option<u64> {
         match &call.outcome {
             Outcome::Trapped(trap) if trap.kind != TrapKind::OutOfFuel && !self.is_memory_machine => None,
-            Outcome::Full | Outcome::Retention(_) if self.is_memory_machine && call.fuel > 0 => {
-                Some(call.fuel + REBUILD_FUEL)
-            }
             _ => Some(call.fuel),
         }
     }
@@ -251,7 +248,10 @@ impl Limiter {
                 && let Some(user) = command.caller().filter(|caller| caller.is_user())
             {
                 let (now, mut users) = (now(), self.meter.users());
-                users.charge(now, user, (RequestKind::Command, command.size()), call, spent);
+                let is_undone =
+                    call.fuel > 0 && matches!(call.outcome, Outcome::Full | Outcome::Retention(_));
+                let fuel = if is_undone && self.is_memory_machine { spent + REBUILD_FUEL } else { spent };
+                users.charge(now, user, (RequestKind::Command, command.size()), call, fuel);
                 if matches!(command, Command::ApplyKeyed(_)) {
                     users.charge_key(now, user, call);
                 }
@@ -294,8 +294,8 @@ mod tests {
     }
 
     #[test]
-    fn memory_machine_pays_for_its_rebuilds() {
-        let calls = [trap(TrapKind::Instruction), call(Outcome::Full, 7), call(Outcome::Full, 0)];
-        assert_eq!(spent(MachineKind::Memory, &calls, 1), [LIMIT, REBUILD_FUEL + 7, 0]);
+    fn trap_of_a_memory_machine_pays_for_the_rebuild() {
+        let calls = [trap(TrapKind::Instruction), call(Outcome::Full, 7)];
+        assert_eq!(spent(MachineKind::Memory, &calls, 1), [LIMIT, 7]);
     }
 }

@@ -39,8 +39,6 @@ const KEY_BYTES: u64 = 128;
 /// A user's keys may fill their share of the storage quota in this time: their default retention, plus the burst.
 const KEY_PERIOD: Duration = Duration::from_secs(360);
 const KEY_BURST: Duration = Duration::from_secs(60);
-/// Any debt that would take longer to repay is forgiven.
-const DEBT_MAX: Duration = KEY_PERIOD;
 /// A user whose first debt exceeds this stays in the slow lane for `SLOW_LANE_TIME`. It allows a few pages of
 /// rows at once.
 const FAST_LANE_FUEL_MAX: u64 = 60_000_000;
@@ -85,7 +83,7 @@ impl Debt {
     }
 
     fn add(&mut self, now: Duration, amount: u64) {
-        self.repaid_at = (self.repaid_at.max(now) + self.time_for(amount)).min(now + DEBT_MAX);
+        self.repaid_at = self.repaid_at.max(now) + self.time_for(amount);
     }
 
     fn check(&self, allowed_until: Duration, quota: &'static str) -> Result<(), RateExceeded> {
@@ -158,8 +156,12 @@ impl UserBudgets {
 
     /// Charges the storage of a call's idempotency key.
     pub(super) fn charge_key(&mut self, now: Duration, user: &Caller, call: &Call) {
-        if let Some(budget) = self.budgets.get_mut(user.name()).filter(|_| call.duplicate_of.is_none()) {
+        let is_stored = call.duplicate_of.is_none()
+            && matches!(call.outcome, Outcome::Reply(_) | Outcome::Rejection(_) | Outcome::Trapped(_));
+        if let Some(budget) = self.budgets.get_mut(user.name()).filter(|_| is_stored) {
             budget.key_bytes.add(now, KEY_BYTES + outcome_bytes(call) as u64);
+            // By then, the keys have expired.
+            budget.key_bytes.repaid_at = budget.key_bytes.repaid_at.min(now + KEY_PERIOD);
         }
     }
 
@@ -209,8 +211,8 @@ impl UserRequest {
             max.map_or(u64::MAX, |max| max.div_ceil(TENANT_SHARE_DIVISOR))
         });
         budget.all.per_second = scaled(FUEL_PER_SECOND).min(share(rates.fuel));
-        budget.commands.per_second = share(rates.commands);
-        budget.key_bytes.per_second = share(meter.storage_limit()).div_ceil(KEY_PERIOD.as_secs());
+        budget.commands.per_second = scaled(share(rates.commands));
+        budget.key_bytes.per_second = scaled(share(meter.storage_limit())).div_ceil(KEY_PERIOD.as_secs());
         budget.long_commands.per_second = scaled(LONG_COMMAND_FUEL_PER_SECOND);
         budget.running_max = scaled(RUNNING_MAX);
         (budget.requests, budget.queued_bytes) = (budget.requests + 1, budget.queued_bytes + bytes);
@@ -227,7 +229,9 @@ impl UserRequest {
         self.with_budget(|budget| {
             if kind == RequestKind::Command {
                 budget.long_commands.check(now + LONG_COMMAND_BURST, "user_long_command_fuel_per_second")?;
-                budget.key_bytes.check(now + KEY_BURST, "user_key_bytes_per_second")?;
+                if self.meter.storage_limit().is_some_and(|max| self.meter.stored_bytes() >= max / 2) {
+                    budget.key_bytes.check(now + KEY_BURST, "user_key_bytes_per_second")?;
+                }
                 budget.commands.check(now + BURST, "user_commands_per_second")?;
             }
             budget.all.check(now + BURST, "user_fuel_per_second")?;

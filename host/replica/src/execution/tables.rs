@@ -92,12 +92,6 @@ impl EntryTables {
             && let Some(refusal) = refuse_large_outcome(command, &call.outcome, limits)
         {
             Some(refusal.into())
-        } else if let Some(full) = &self.full
-            && let (Task::SessionCommand(..), Outcome::Reply(bytes) | Outcome::Rejection(bytes)) =
-                (task, &call.outcome)
-            && !full.admits_cached(tables.sessions.reply_bytes(), bytes.len())
-        {
-            Some(Outcome::Full)
         } else if self.may_emit() || call.events.is_empty() {
             messages::refuse_sends(&tables.messages.outbox, &self.gate, self.full, task, &call.messages)
         } else {

@@ -52,6 +52,16 @@ pub struct StoreGrowth {
     pub written: i64,
 }
 
+impl StoreGrowth {
+    /// The bytes that a command may retain in return for what it has removed.
+    fn retained_bytes_max(&self) -> u64 {
+        let freed = |change: i64| change.min(0).unsigned_abs();
+        freed(self.pairs)
+            .saturating_mul(RETAINED_PER_DELETED_PAIR_BYTES)
+            .saturating_add(freed(self.bytes).saturating_mul(RETAINED_PER_FREED_BYTE))
+    }
+}
+
 impl QuotaFull {
     /// Creates the state of a group that has just become full, at a size of `bytes`.
     #[must_use]
@@ -79,9 +89,16 @@ impl QuotaFull {
         !self.covers_messages || outbox_bytes < OUTBOX_BYTES_MAX
     }
 
-    /// Whether sessions that cache `cached_bytes` may add an outcome of this size.
-    pub(crate) fn admits_cached(&self, cached_bytes: u64, outcome_bytes: usize) -> bool {
-        !self.covers_messages || cached_bytes < CACHED_BYTES_MAX || outcome_bytes <= SMALL_OUTCOME_BYTES_MAX
+    /// Whether sessions that cache `cached_bytes` may add an outcome of this size. A deletion may report what it removed.
+    pub(crate) fn admits_cached(
+        &self,
+        growth: &StoreGrowth,
+        cached_bytes: u64,
+        outcome_bytes: usize,
+    ) -> bool {
+        !self.covers_messages
+            || cached_bytes < CACHED_BYTES_MAX
+            || outcome_bytes.saturating_sub(SMALL_OUTCOME_BYTES_MAX) as u64 <= growth.retained_bytes_max()
     }
 
     /// Returns whether `bytes` exceed a quota of `max` together with its reserve.
@@ -124,11 +141,7 @@ impl QuotaFull {
     /// Returns whether a command with this effect on the store may add an outcome or events of `bytes` on disk. A
     /// full tenant must be able to delete data, so even without a reserve, a command may report what it has removed.
     pub(crate) fn admits_retained(&self, growth: &StoreGrowth, bytes: usize) -> bool {
-        let freed = |change: i64| change.min(0).unsigned_abs();
-        let allowance = freed(growth.pairs)
-            .saturating_mul(RETAINED_PER_DELETED_PAIR_BYTES)
-            .saturating_add(freed(growth.bytes).saturating_mul(RETAINED_PER_FREED_BYTE));
-        !self.is_exhausted() || bytes as u64 <= allowance
+        !self.is_exhausted() || bytes as u64 <= growth.retained_bytes_max()
     }
 
     /// Accounts for a change in the size of the messages, and of the events and idempotency keys on disk.

@@ -88,6 +88,7 @@ pub(super) fn execute(
         empty_ranges,
         full: point.full,
         outbox: point.full.map(|_| point.tables.messages.outbox.clone()),
+        cached_bytes: point.tables.sessions.reply_bytes(),
         reserves_host_keys: start.reserves_host_keys(point),
         range: point.range.clone(),
     };
@@ -128,6 +129,8 @@ struct StoreEntry<'a> {
     full: Option<QuotaFull>,
     /// The outbox before the entry, if the group is full.
     outbox: Option<Outbox>,
+    /// The size of the sessions' cached replies before the entry.
+    cached_bytes: u64,
     /// Whether the events and idempotency keys are on disk, where the storage quota limits them.
     reserves_host_keys: bool,
     range: Option<Arc<RangeState>>,
@@ -153,7 +156,12 @@ impl StoreEntry<'_> {
             )
         });
         let uses_reserve = is_admitted_outcome || matches!(task, Task::Timer(_));
-        if (is_admitted_outcome || full.admits_retained(&growth, retained))
+        let cached = match (task, &call.outcome) {
+            (Task::SessionCommand(..), Outcome::Reply(bytes) | Outcome::Rejection(bytes)) => bytes.len(),
+            _ => 0,
+        };
+        if full.admits_cached(&growth, self.cached_bytes, cached)
+            && (is_admitted_outcome || full.admits_retained(&growth, retained))
             && full.admit(&growth, uses_reserve)
         {
             return Ok(call);

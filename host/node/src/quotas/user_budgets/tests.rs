@@ -86,5 +86,7 @@ fn keys_of_one_user_fill_a_quarter_of_the_storage_quota_before_they_expire() {
         meter.users().charge_key(now, &ada.identity, &call);
         Some(())
     };
-    assert_eq!((0..300).filter_map(run).count(), 50);
+    assert_eq!((0..300).filter_map(run).count(), 300, "the tenant has plenty of room");
+    meter.replace_stored_bytes(0, 1_000_000);
+    assert_eq!((1_000..1_300).filter_map(run).count(), 50);
 }
