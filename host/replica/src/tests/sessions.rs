@@ -327,7 +327,9 @@ fn session_operations_change_the_digest() {
 #[test]
 fn sessions_of_a_full_group_stop_caching_large_replies_from_level_18() {
     for covers_messages in [false, true] {
-        let mut host = Host::new(MachineKind::Store);
+        let mut host = Host::with_limits(MachineKind::Store, &[("reply_bytes_max", 600_000)]);
+        // The command stores a pair when it first runs.
+        host.apply_one("reply 1");
         host.append(EntryBody::Order { time_ms: 7, order: Order::Full { bytes: 0, covers_messages } });
         let refused = ["reply 600000", "reply 600000", "reply 600000", "reply 10"].map(|command| {
             let command = ticketed(open(&mut host), 1, command);
