@@ -177,7 +177,7 @@ impl Restorer {
         let earlier_failures = report.failed.len();
         let tenants = self.select_groups(archive, inventory, catalog, request, report).await?;
         let sending = self.tenants_using_messages(if self.options.replace { &listed } else { &[] }).await;
-        let records = self.client.list_tenants(None).await?;
+        let records = if self.options.replace { self.client.list_tenants(None).await? } else { Vec::new() };
         let (mut all_plans, mut starts) = (Vec::new(), Vec::new());
         for (tenant, selected) in tenants {
             let live_use = sending.get(&*tenant).copied();
@@ -209,8 +209,7 @@ impl Restorer {
                     _ => plans.push(plan),
                 }
             }
-            if self.options.replace
-                && let Some(record) = records.iter().find(|record| record.name == tenant)
+            if let Some(record) = records.iter().find(|record| record.name == tenant)
                 && let Err(error) = Box::pin(self.check_quotas(archive, record, &plans, &existing)).await
             {
                 report.failed.push((tenant, error));

@@ -35,7 +35,6 @@ pub(super) async fn list(
         now_ms: coverage.time_ms,
     };
     let mut conditions = facts.conditions(|tenant| matches_tenant(tenant, &request.tenant));
-    conditions.extend(facts.failed_messages(|tenant| matches_tenant(tenant, &request.tenant)));
     conditions.extend(coverage.stale.then_some(Condition::NoQuorum(call.local_node())));
     conditions
         .extend((sees_cluster && state.level() < Level::SUPPORTED_MAX).then_some(Condition::Unfinalized));

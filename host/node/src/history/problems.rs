@@ -56,7 +56,6 @@ impl ProblemTracker {
     pub fn check(&mut self, node: NodeId, facts: &ClusterFacts<'_>, has_quorum: bool) -> Vec<TimelineEvent> {
         let leads = |group: &Group| facts.observations.status(group).leader == Some(node);
         let mut conditions = facts.conditions(|_| true);
-        conditions.extend(facts.failed_messages(|_| true));
         conditions.retain(|condition| match condition {
             Condition::Group { name, issue, .. } => match issue {
                 HealthIssue::ReplicaFailed(_) | HealthIssue::SnapshotFailed(_) => true,

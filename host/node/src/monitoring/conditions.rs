@@ -56,6 +56,7 @@ impl<'a> ClusterFacts<'a> {
         }
         conditions.extend(user_keys_above_quota(state, groups()));
         conditions.extend(missing_gateways(self, groups()));
+        conditions.extend(self.failed_messages(&is_selected));
         conditions
     }
 }

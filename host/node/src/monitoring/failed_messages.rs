@@ -113,7 +113,7 @@ impl RecentFailures {
 
 impl<'a> ClusterFacts<'a> {
     /// Returns the recent failures in the selected tenants. The highest count wins, because a restart resets a replica's.
-    pub fn failed_messages(&self, is_selected: impl Fn(&str) -> bool) -> Vec<Condition<'a>> {
+    pub(super) fn failed_messages(&self, is_selected: impl Fn(&str) -> bool) -> Vec<Condition<'a>> {
         let mut highest = BTreeMap::new();
         for (group, report) in self.observations.reports.values().flatten() {
             for failed in &report.failed_messages {

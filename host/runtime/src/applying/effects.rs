@@ -21,7 +21,7 @@ use quorate_node::{
     applying::{AppliedEntry, ApplyEffect, ApplyInput, BlockedOn, Notice, PluginOutput, Wake},
     control::{BrokenReplica, ControlInput},
     courier,
-    monitoring::logged_answers,
+    monitoring::{FailedMessages, logged_answers},
     quotas::Lane,
 };
 use quorate_replica::{BackgroundCheckpoint, ReadPoint, Replica, ReplicaFault, ports::HostFault};
@@ -199,7 +199,9 @@ impl ApplyWorker {
         }
         if let EntryBody::Commands { commands, time_ms, .. } = &applied.entry.body {
             notices::log_failed_answers(&self.shared, commands, &applied.result);
-            for answer in logged_answers(commands, &applied.result.commands) {
+            // Successful messages take no lock.
+            let answers = logged_answers(commands, &applied.result.commands);
+            for answer in answers.filter(|answer| FailedMessages::OUTCOMES.contains(&answer.kind())) {
                 self.shared.progress().failed_messages.record(answer, *time_ms);
             }
             if self.applier.replica().is_some_and(|replica| replica.applied().range.is_some()) {

@@ -159,7 +159,6 @@ impl RunningNode {
         tasks.spawn(node.parts.node.quotas.clone().run_enforcement(stopping.clone()));
         tasks.spawn(node.parts.node.quotas.clone().run_throttling(stopping.clone()));
         tasks.spawn(node.parts.node.authorizer.audit_log.clone().run_flush_loop(stopping.clone()));
-
         tasks.spawn(node.parts.node.history.clone().run(stopping.clone()));
         tasks.spawn(run_schedule(shared.live_config.clone(), registry.clone(), stopping.clone()));
         let holds = node.parts.node.backups.holds.clone().enforce_limits(shared.live_config.clone());

@@ -46,7 +46,7 @@ async fn tenant_is_replaced_only_if_all_groups_fit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn undelete_is_refused_only_if_the_space_was_used_again() {
+async fn undelete_is_refused_only_if_the_quota_has_no_room() {
     let fixture = tenant().await;
     // These are purged first, which takes a minute.
     for number in 0..15 {

@@ -1,4 +1,4 @@
-//! Tests that a restore neither sends what an operator has stopped, nor leaves groups paused unnoticed.
+//! Tests that a restore keeps a hold or warns about it, and that the manual's steps prevent repeated calls.
 
 use super::{
     backups::archive,
