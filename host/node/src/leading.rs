@@ -27,4 +27,12 @@ impl LeadingReplica {
         let has_caught_up = applied.term == role.term || planted!(ActDuringReplay);
         (role.role == Role::Leader && has_caught_up).then_some(Self { group, applied })
     }
+
+    /// Whether the controller must look at a leader that has applied the entries from `previous` to `current`.
+    #[must_use]
+    pub fn has_advanced(previous: &AppliedPoint, current: &AppliedPoint) -> bool {
+        current.term != previous.term
+            || current.configuration != previous.configuration
+            || current.activation != previous.activation
+    }
 }

@@ -71,7 +71,7 @@ impl Couriers {
     }
 
     async fn drive(self: Arc<Self>, group: GroupId) {
-        let (mut courier, mut in_flight, mut knows_catalog) = (Courier::default(), JoinSet::new(), false);
+        let (mut courier, mut in_flight) = (Courier::default(), JoinSet::new());
         while let Some((replica, leader)) = self.resharders.leading(group) {
             let (now, cpu_time) = (clock::monotonic(), clock::thread_cpu_time());
             let next_poll = {
@@ -82,10 +82,10 @@ impl Couriers {
                 }
                 let admission = Admission { endpoints: &self.endpoints, replica: &replica };
                 let inherited = replica.progress().inherited_calls;
-                for call in courier.poll_calls(now, &facts, &admission) {
-                    in_flight.spawn(self.call(group, inherited.mark(call)));
+                for call in courier.poll_calls(now, &facts, inherited, &admission) {
+                    in_flight.spawn(self.call(group, call));
                 }
-                knows_catalog = knows_catalog || self.requests.router.registry.has_confirmed_catalog();
+                let knows_catalog = || self.requests.router.registry.has_confirmed_catalog();
                 if let Some(group) = courier.poll_barrier(now, &facts, knows_catalog) {
                     in_flight.spawn(self.clone().barrier(group));
                 }

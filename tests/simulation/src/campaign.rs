@@ -43,6 +43,14 @@ pub struct Campaign {
 }
 
 impl Campaign {
+    fn record(&mut self, settings: Settings, outcome: Outcome) {
+        self.seeds += 1;
+        self.coverage.add(&outcome.coverage);
+        if outcome.violation.is_some() {
+            self.failures.push((settings, outcome));
+        }
+    }
+
     /// Returns the scenario's coverage counters that stayed at zero for all seeds, except for those known to
     /// be rare. These runs prove nothing about the situations that those counters count.
     #[must_use]
@@ -75,11 +83,7 @@ pub fn run_seeds(
             let settings = Settings { seed, ..template.clone() };
             let outcome = run(&settings);
             let mut campaign = campaign.lock().unwrap_or_else(PoisonError::into_inner);
-            campaign.seeds += 1;
-            campaign.coverage.add(&outcome.coverage);
-            if outcome.violation.is_some() {
-                campaign.failures.push((settings, outcome));
-            }
+            campaign.record(settings, outcome);
             on_progress(&campaign);
         }
     };
@@ -90,6 +94,23 @@ pub fn run_seeds(
     });
     let mut campaign = campaign.into_inner().unwrap_or_else(PoisonError::into_inner);
     campaign.failures.sort_by_key(|(settings, _)| settings.seed);
+    campaign
+}
+
+/// Runs one seed after another, until one fails or together they have reached all counters of the scenario.
+///
+/// Any change to a protocol changes what each seed does, so a fixed handful would often miss a counter.
+#[must_use]
+pub fn cover(template: &Settings, seeds_max: u64) -> Campaign {
+    let mut campaign = Campaign::default();
+    while campaign.seeds < seeds_max
+        && campaign.failures.is_empty()
+        && !campaign.unreached_counters(template.scenario).is_empty()
+    {
+        let settings = Settings { seed: template.seed + campaign.seeds, ..template.clone() };
+        let outcome = run(&settings);
+        campaign.record(settings, outcome);
+    }
     campaign
 }
 

@@ -37,7 +37,7 @@ mod scenario;
 mod shrink;
 mod trace;
 
-pub use campaign::{BugSearch, Campaign, catch, run_seeds};
+pub use campaign::{BugSearch, Campaign, catch, cover, run_seeds};
 pub use checks::{Invariant, Violation};
 pub use faults::FaultKind;
 pub use planted::Bug;

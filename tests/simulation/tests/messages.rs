@@ -1,9 +1,9 @@
 //! Short runs of the messages scenario. `cargo xtask endurance tests simulator` runs many seeds and plants every bug.
 
-use quorate_simulation::{Bug, Invariant, Scenario, Settings, catch, run, run_seeds};
+use quorate_simulation::{Bug, Invariant, Scenario, Settings, catch, cover, run};
 
 const STEPS: u64 = 10_000;
-const SEEDS: u64 = 3;
+const SEEDS_MAX: u64 = 20;
 const SEEDS_PER_BUG: u64 = 20;
 
 fn settings(steps: u64) -> Settings {
@@ -12,7 +12,7 @@ fn settings(steps: u64) -> Settings {
 
 #[test]
 fn transfers_violate_no_invariant_and_reach_all_coverage_counters() {
-    let campaign = run_seeds(&settings(STEPS), 1, SEEDS, 1, &|_| {});
+    let campaign = cover(&settings(STEPS), SEEDS_MAX);
     for (settings, outcome) in &campaign.failures {
         assert_eq!(outcome.violation, None, "{}", settings.command());
     }
@@ -35,6 +35,7 @@ fn planted_message_bugs_violate_their_invariants() {
         (Bug::RefuseOnTimeout, Invariant::OneTrueOutcome, STEPS),
         (Bug::ActDuringReplay, Invariant::OnlyPendingSent, STEPS),
         (Bug::CallWithoutQuorum, Invariant::OnlyPendingSent, STEPS),
+        (Bug::ForgetInheritedCalls, Invariant::RepeatsDeclared, STEPS),
         (Bug::DropMissesSlice, Invariant::OutboxChangesComplete, STEPS),
         // These show only at the end of a run.
         (Bug::CutIgnoresAnswers, Invariant::CutConsistent, STEPS / 4),

@@ -2,7 +2,7 @@
 //! plants every bug, with an optimized build.
 
 use quorate_simulation::{
-    Bug, Invariant, Scenario, Settings, catch,
+    Bug, Invariant, Scenario, Settings, catch, cover,
     large_cluster::{Measurements, measure},
     run, run_seeds, shrink,
 };
@@ -83,14 +83,12 @@ fn ranges_scenario_is_deterministic() {
 
 #[test]
 fn live_scenario_violates_no_invariant_and_reaches_its_coverage_counters() {
-    let settings = Settings { scenario: Scenario::Live, ..Settings::new(0, STEPS) };
-    let campaign = run_seeds(&settings, 8, 2, 1, &|_| {});
+    let settings = Settings { scenario: Scenario::Live, ..Settings::new(7, STEPS) };
+    let campaign = cover(&settings, 50);
     for (settings, outcome) in &campaign.failures {
         assert_eq!(outcome.violation, None, "{}", settings.command());
     }
-    // Few seeds reach this counter, so only the endurance test requires it.
-    let unreached = campaign.unreached_counters(Scenario::Live);
-    assert!(matches!(unreached[..], [] | ["live: streams across snapshots"]), "{unreached:?}");
+    assert_eq!(campaign.unreached_counters(Scenario::Live), [""; 0]);
 }
 
 #[test]

@@ -160,7 +160,7 @@ impl Calls {
         &mut self,
         now: Duration,
         sender: GroupId,
-        knows_catalog: bool,
+        knows_catalog: impl FnOnce() -> bool,
     ) -> Option<GroupId> {
         std::mem::take(&mut self.needs_confirmation)
             .then(|| self.confirmation.begin(now, sender, knows_catalog))?

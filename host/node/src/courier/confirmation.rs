@@ -41,12 +41,17 @@ pub(super) struct Confirmation {
 
 impl Confirmation {
     /// Returns the group on which to start a barrier, if one is due.
-    pub(super) fn begin(&mut self, now: Duration, sender: GroupId, knows_catalog: bool) -> Option<GroupId> {
+    pub(super) fn begin(
+        &mut self,
+        now: Duration,
+        sender: GroupId,
+        knows_catalog: impl FnOnce() -> bool,
+    ) -> Option<GroupId> {
         if self.started.is_some() || now < self.renew_at {
             return None;
         }
         (self.started, self.renew_at) = (Some(now), now + RENEWAL_INTERVAL);
-        self.knows_catalog |= knows_catalog;
+        self.knows_catalog = self.knows_catalog || knows_catalog();
         Some(if self.knows_catalog { sender } else { GroupId::CATALOG })
     }
 

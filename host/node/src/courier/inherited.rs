@@ -21,8 +21,7 @@ impl InheritedCalls {
     }
 
     /// Counts the attempts of other leaders as one that was lost.
-    #[must_use]
-    pub fn mark(self, call: Call) -> Call {
+    pub(super) fn mark(self, call: Call) -> Call {
         Call { failures: call.failures.saturating_add(u32::from(call.message.number <= self.0)), ..call }
     }
 }

@@ -163,15 +163,22 @@ impl Courier {
         &mut self,
         now: Duration,
         facts: &Facts<'_>,
+        inherited: InheritedCalls,
         admission: &impl CallAdmission,
     ) -> Vec<Call> {
         let Ok(sender) = facts.sender() else { return Vec::new() };
-        self.calls.poll(now, facts.outbox(), &sender, &self.answers, admission)
+        let calls = self.calls.poll(now, facts.outbox(), &sender, &self.answers, admission);
+        calls.into_iter().map(|call| inherited.mark(call)).collect()
     }
 
     /// Returns the group on which calls need a read barrier now. Ask after each [`poll_calls`](Self::poll_calls).
     /// `knows_catalog` says whether a quorum has confirmed the local catalog since the node started.
-    pub fn poll_barrier(&mut self, now: Duration, facts: &Facts<'_>, knows_catalog: bool) -> Option<GroupId> {
+    pub fn poll_barrier(
+        &mut self,
+        now: Duration,
+        facts: &Facts<'_>,
+        knows_catalog: impl FnOnce() -> bool,
+    ) -> Option<GroupId> {
         self.calls.poll_barrier(now, facts.group, knows_catalog)
     }
 

@@ -18,6 +18,7 @@ use crate::{
 use quorate_consensus::{Command, EntryBody, Input};
 use quorate_machine::on_plugin_stack;
 use quorate_node::{
+    LeadingReplica,
     applying::{AppliedEntry, ApplyEffect, ApplyInput, BlockedOn, Notice, PluginOutput, Wake},
     control::{BrokenReplica, ControlInput},
     courier,
@@ -158,9 +159,7 @@ impl ApplyWorker {
         progress.timer_traps = replica.timer_traps().clone();
         (progress.size, progress.log_bytes) = (replica.stored_size(), replica.bytes_since_snapshot());
         let (index, is_frozen) = (progress.applied.index, progress.applied.poison.is_frozen());
-        let has_advanced = progress.applied.term != previous.term
-            || progress.applied.configuration != previous.configuration
-            || progress.applied.activation != previous.activation;
+        let has_advanced = LeadingReplica::has_advanced(&previous, &progress.applied);
         let became_range = previous.range.is_none() && progress.applied.range.is_some();
         let is_new_sender = courier::may_become_needed(&previous, &progress.applied);
         progress.inherited_calls.advance(&previous, replica.applied());

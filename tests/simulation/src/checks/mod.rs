@@ -213,6 +213,8 @@ invariants! {
     BudgetsSeparate = "users pay only for their own work";
     /// A leader starts no call or delivery that it must know to be finished, dropped or held.
     OnlyPendingSent = "no finished, dropped or held message is sent";
+    /// A gateway is told if a call may have been made before, so that it never reports such a call as not sent.
+    RepeatsDeclared = "no repeated call is presented as a first attempt";
     /// A completed drop covers all earlier messages, and a completed hold or release all present and future ranges.
     OutboxChangesComplete = "holds and drops reach every range";
     /// A created consumer is in every range that has keys, and a deleted one in none.

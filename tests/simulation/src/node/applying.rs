@@ -100,11 +100,7 @@ impl Simulation {
         let Some(current) = self.local_replica(id, group).and_then(|local| local.leading(group)) else {
             return;
         };
-        let has_advanced = previous.is_none_or(|previous| {
-            current.applied.configuration != previous.applied.configuration
-                || current.applied.activation != previous.applied.activation
-        });
-        if has_advanced {
+        if previous.is_none_or(|previous| LeadingReplica::has_advanced(&previous.applied, &current.applied)) {
             self.notify_controller(id, ControlInput::LeaderAdvanced(group));
         }
     }

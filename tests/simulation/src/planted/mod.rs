@@ -319,6 +319,8 @@ bugs! {
     CallWithoutQuorum = "call-without-quorum";
     /// A drop of messages does not wait for the slice in flight.
     DropMissesSlice = "drop-misses-slice";
+    /// A leader assumes that its predecessors attempted none of the pending calls.
+    ForgetInheritedCalls = "forget-inherited-calls";
     /// A JWT is refused without first catching up with the catalog.
     RefuseJwtWhileLagging = "refuse-jwt-while-lagging";
     /// Timers fire although their tenant has exhausted a rate limit.
@@ -372,6 +374,7 @@ impl Bug {
             | Self::BudgetBlocksOldest
             | Self::ActDuringReplay
             | Self::CallWithoutQuorum
+            | Self::ForgetInheritedCalls
             | Self::DropMissesSlice => Scenario::Messages,
             Self::ForgetEmptyInterval
             | Self::MissChangeDuringRerun

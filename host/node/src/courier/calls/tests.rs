@@ -38,7 +38,7 @@ impl Sender {
     }
 
     fn poll_within(&mut self, budget: usize) -> Vec<Call> {
-        self.calls.confirmation.begin(self.now, GroupId(1), true);
+        self.calls.confirmation.begin(self.now, GroupId(1), || true);
         self.calls.confirmation.complete(self.now, true);
         self.poll_unconfirmed(budget)
     }
@@ -149,17 +149,17 @@ fn calls_start_only_shortly_after_a_quorum_has_confirmed_the_leader() {
     sender.send("endpoint:absent", 1);
     assert!(
         sender.poll_unconfirmed(1).is_empty()
-            && sender.calls.poll_barrier(sender.now, GroupId(1), false).is_none(),
+            && sender.calls.poll_barrier(sender.now, GroupId(1), || false).is_none(),
         "it may hibernate"
     );
     sender.send(PAY, 1);
     assert!(sender.poll_unconfirmed(1).is_empty());
-    assert_eq!(sender.calls.poll_barrier(sender.now, GroupId(1), false), Some(GroupId::CATALOG));
+    assert_eq!(sender.calls.poll_barrier(sender.now, GroupId(1), || false), Some(GroupId::CATALOG));
     sender.calls.confirmation.complete(sender.now, true);
     // A failed barrier, one that spans a suspension, and one that shows the group to be slow.
     for has_succeeded in [false, true, true] {
         assert!(sender.poll_unconfirmed(1).is_empty());
-        assert_eq!(sender.calls.poll_barrier(sender.now, GroupId(1), false), Some(GroupId(1)));
+        assert_eq!(sender.calls.poll_barrier(sender.now, GroupId(1), || false), Some(GroupId(1)));
         sender.now += Duration::from_secs(3);
         sender.calls.confirmation.complete(sender.now, has_succeeded);
     }

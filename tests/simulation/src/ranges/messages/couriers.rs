@@ -1,7 +1,9 @@
 //! Starts, wakes and stops couriers under the same conditions as the runtime.
 
 use super::{MessageEvent, batches::BatchId};
-use crate::{cluster::Simulation, faults::FaultKind, network::delay, ranges::resharding::Leader};
+use crate::{
+    cluster::Simulation, faults::FaultKind, network::delay, planted::Bug, ranges::resharding::Leader,
+};
 use quorate_consensus::RequestId;
 use quorate_node::{
     LeadingReplica,
@@ -44,6 +46,9 @@ impl Simulation {
             .published
             .insert(leader, current.clone())
             .unwrap_or_else(|| AppliedPoint::joining().into());
+        if self.settings.bug != Some(Bug::ForgetInheritedCalls) {
+            messages.inherited_calls.entry(leader).or_default().advance(&previous, &current);
+        }
         if courier::may_become_needed(&previous, &current) && leading.as_ref().is_some_and(courier::is_needed)
         {
             self.coverage.couriers_succeeded += u64::from(current.term != previous.term);

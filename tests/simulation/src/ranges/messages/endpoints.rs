@@ -73,9 +73,10 @@ impl Simulation {
         let limiter = self.local_replica(leader.node, leader.group)?.limiter.clone();
         let knows_catalog = self.running(leader.node)?.access.age.is_confirmed();
         let admission = Admission { has_gateway: self.has_gateway(leader.node), limiter, now };
+        let inherited = self.ranges.messages.inherited_calls.get(&leader).copied().unwrap_or_default();
         let running = self.ranges.messages.couriers.get_mut(&leader)?;
-        let calls = running.courier.poll_calls(now, facts, &admission);
-        if let Some(group) = running.courier.poll_barrier(now, facts, knows_catalog) {
+        let calls = running.courier.poll_calls(now, facts, inherited, &admission);
+        if let Some(group) = running.courier.poll_barrier(now, facts, || knows_catalog) {
             running.barrier = Some(self.now);
             self.start_range_call(
                 CallOrigin::Courier(leader, self.now),

@@ -28,7 +28,7 @@ use batches::{BatchId, Submission};
 use quorate_consensus::RequestId;
 use quorate_node::{
     applying::AppliedEntry,
-    courier::{CallResult, Response},
+    courier::{CallResult, InheritedCalls, Response},
 };
 use quorate_replica::{Command, EntryBody, ports::AppliedPoint};
 use quorate_types::{GroupId, GroupName, NodeId};
@@ -61,6 +61,9 @@ pub(super) struct Messages {
     couriers: BTreeMap<Leader, couriers::RunningCourier>,
     /// The last status that each replica has published.
     published: BTreeMap<Leader, Arc<AppliedPoint>>,
+    inherited_calls: BTreeMap<Leader, InheritedCalls>,
+    /// The idempotency keys of the calls that a gateway has started.
+    attempted: BTreeSet<String>,
     submissions: BTreeMap<BatchId, Submission>,
     /// The batch of each proposed command, and its place in that batch.
     proposals: BTreeMap<RequestId, (BatchId, usize)>,

@@ -1,4 +1,4 @@
-//! Checks that no leader sends a message that is finished, dropped or held.
+//! Checks that no leader sends a message that is finished, dropped or held, or presents a repeated call as new.
 //!
 //! A leader must know its own state and all entries of earlier terms. For a call, which no replica checks, it must also
 //! know every entry that was applied anywhere more than [`CALL_ALLOWANCE`] ago, even by its successor.
@@ -35,6 +35,13 @@ impl Simulation {
     pub(super) fn check_call(&mut self, node: NodeId, leader: &LeadingReplica, call: &Call) {
         let term = self.local_replica(node, leader.group).expect("the replica leads").term;
         self.check_sent(node, leader, term, CALL_ALLOWANCE, &call.message.sent.command);
+        let key = call.message.idempotency_key(&call.sender);
+        let is_repeat = !self.ranges.messages.attempted.insert(key.clone());
+        if is_repeat && call.failures == 0 {
+            let description =
+                format!("node {node}, group {}: it repeats call {key} as a first attempt", leader.group);
+            self.checks.violate(Invariant::RepeatsDeclared, description);
+        }
     }
 
     fn check_sent(
