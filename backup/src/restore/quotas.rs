@@ -97,9 +97,8 @@ fn peak_group_count(tenant: &str, plans: &[GroupPlan], existing: &HashMap<&str, 
 
 fn check_caps(plan: &GroupPlan, limits: &GroupLimits, quotas: &Quotas) -> Result<()> {
     for cap in &quotas.limits_max {
-        let (limit, max, value) = (&cap.name, cap.max, limits.get(&cap.name).unwrap_or_default());
-        let applies = limit != "event_retention_bytes_max" || limits.event_retention_ms > 0;
-        if applies && value > max {
+        let (limit, max, value) = (&cap.name, cap.max, limits.value_for_cap(&cap.name));
+        if value > max {
             let message = format!("{} has {limit}={value}, but its tenant may have at most {max}", plan.name);
             return Err(BackupError::new(errors::QUOTA_EXCEEDED, message)
                 .with_remedy(format!("add `--limit {limit}={max}`, or have a cluster admin raise the cap")));

@@ -15,10 +15,26 @@ pub fn is_negligible(bytes: u64, quota_bytes: u64) -> bool {
     bytes <= quota_bytes / NEGLIGIBLE_DIVISOR
 }
 
-/// Returns the most that a tenant may store after an undeletion.
-#[must_use]
-pub fn undeleted_bytes_max(quota_bytes: u64) -> u64 {
-    quota_bytes.saturating_add(quota_bytes / TOLERANCE_DIVISOR)
+/// How a group with an existing state enters service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Entrance {
+    Import,
+    Undelete,
+}
+
+impl Entrance {
+    /// Whether a group of `bytes` fits beside the tenant's `other_bytes`.
+    #[must_use]
+    pub fn fits(self, bytes: u64, other_bytes: u64, quota_bytes: u64) -> bool {
+        let excess = bytes.saturating_add(other_bytes).saturating_sub(quota_bytes);
+        match self {
+            Self::Import => excess == 0,
+            // A tenant that has not used the space again gains nothing.
+            Self::Undelete => {
+                excess <= quota_bytes / TOLERANCE_DIVISOR || is_negligible(other_bytes, quota_bytes)
+            }
+        }
+    }
 }
 
 /// Iterates over a tenant's groups and ranges, each with the ID of its whole group.
@@ -54,5 +70,19 @@ impl Occupants {
             }
         }
         occupants
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_undeletion_may_exceed_the_quota() {
+        let fits = |entrance: Entrance| {
+            [(60, 40), (60, 65), (60, 66), (300, 1)].map(|(bytes, others)| entrance.fits(bytes, others, 100))
+        };
+        assert_eq!(fits(Entrance::Import), [true, false, false, false]);
+        assert_eq!(fits(Entrance::Undelete), [true, true, false, true]);
     }
 }

@@ -8,7 +8,7 @@ use crate::{
 };
 use futures::{StreamExt, stream};
 use quorate_catalog::{CatalogReply, Change, Group, LifecycleChange};
-use quorate_node::storage_admission::{Occupants, is_negligible, undeleted_bytes_max};
+use quorate_node::storage_admission::{Entrance, Occupants, is_negligible};
 use quorate_proto::peer::v1::range_request::Ask;
 use quorate_types::{GroupId, GroupName};
 use std::{sync::Arc, time::Duration};
@@ -41,23 +41,22 @@ impl StorageAdmission {
         let Ok(CatalogReply::Group(group)) = self.catalog.dry_run(&self.catalog.command_for(change)) else {
             return Ok(());
         };
-        let bytes_max = undeleted_bytes_max(quota_bytes);
         let advice = "; raise the quota or delete data now, because deleted groups are purged within seconds while \
                       their tenant exceeds it";
-        self.admit(&group, quota_bytes, bytes_max, advice).await
+        self.admit(&group, quota_bytes, Entrance::Undelete, advice).await
     }
 
     /// Checks whether a complete import may get its name. Its upload did not see concurrent ones.
     pub(crate) async fn admit_import(&self, group: &Group) -> Result<(), RequestError> {
         let Some(quota_bytes) = self.quota_bytes(&group.name) else { return Ok(()) };
-        self.admit(group, quota_bytes, quota_bytes, "").await
+        self.admit(group, quota_bytes, Entrance::Import, "").await
     }
 
     async fn admit(
         &self,
         group: &Group,
         quota_bytes: u64,
-        bytes_max: u64,
+        entrance: Entrance,
         advice: &str,
     ) -> Result<(), RequestError> {
         let Occupants { entering, others } = Occupants::new(&self.cluster.catalog_state(), group);
@@ -65,11 +64,12 @@ impl StorageAdmission {
         if is_negligible(bytes, quota_bytes) {
             return Ok(());
         }
-        let total = bytes.saturating_add(self.stored_bytes(others).await);
-        if total <= bytes_max {
+        let other_bytes = self.stored_bytes(others).await;
+        if entrance.fits(bytes, other_bytes, quota_bytes) {
             return Ok(());
         }
-        let (name, tenant) = (group.name.base(), group.name.tenant());
+        let (name, tenant, total) =
+            (group.name.base(), group.name.tenant(), bytes.saturating_add(other_bytes));
         let detail = format!(
             "with {name}, tenant {tenant} would store {total} bytes, but its quota is {quota_bytes}{advice}"
         );

@@ -74,6 +74,7 @@ fn encode_usage(tenant: &str, TenantUsage { rates, stored, resources }: &TenantU
         fuel: rate(rates.fuel),
         stored_bytes: stored.counted,
         bytes_since: stored.unverified,
+        outdated_bytes: stored.outdated,
         watches: resources.watches,
         connections: resources.connections,
         plugin_memory_bytes: resources.memory_bytes,
@@ -89,7 +90,11 @@ pub(crate) fn decode_usage(request: ShareQuotasRequest) -> Option<UsageByTenant>
     };
     let usage = request.uses.into_iter().filter_map(|usage| {
         let rates = Rates { commands: rate(usage.commands), fuel: rate(usage.fuel) };
-        let stored = StoredBytes { counted: usage.stored_bytes, unverified: usage.bytes_since };
+        let stored = StoredBytes {
+            counted: usage.stored_bytes,
+            unverified: usage.bytes_since,
+            outdated: usage.outdated_bytes,
+        };
         let resources = PerNodeResources {
             watches: usage.watches,
             connections: usage.connections,
@@ -109,6 +114,7 @@ pub(crate) fn encode_shares(shares: TenantShares) -> ShareQuotasReply {
         fuel_part: share.local_shares.fuel,
         stored_bytes: share.stored.counted,
         bytes_since: share.stored.unverified,
+        outdated_bytes: share.stored.outdated,
         watches: share.peak_resources.watches,
         connections: share.peak_resources.connections,
         plugin_memory_bytes: share.peak_resources.memory_bytes,
@@ -120,7 +126,11 @@ fn decode_shares(reply: ShareQuotasReply) -> TenantShares {
     let shares = reply.shares.into_iter().filter_map(|share| {
         let used = Rates { commands: share.commands, fuel: share.fuel };
         let local_shares = Rates { commands: share.commands_part, fuel: share.fuel_part };
-        let stored = StoredBytes { counted: share.stored_bytes, unverified: share.bytes_since };
+        let stored = StoredBytes {
+            counted: share.stored_bytes,
+            unverified: share.bytes_since,
+            outdated: share.outdated_bytes,
+        };
         let peak_resources = PerNodeResources {
             watches: share.watches,
             connections: share.connections,
@@ -138,7 +148,7 @@ mod tests {
     #[test]
     fn tenant_usage_and_quota_shares_round_trip() {
         let acme = || "acme".parse().expect("a name");
-        let stored = StoredBytes { counted: 5, unverified: 6 };
+        let stored = StoredBytes { counted: 5, unverified: 6, outdated: 4 };
         let rates = Rates { commands: RateUsage { used: 7, was_limited: true }, fuel: RateUsage::default() };
         let held = PerNodeResources { watches: 3, connections: 4, memory_bytes: 5 };
         let expected = TenantUsage { rates, stored, resources: held };

@@ -229,6 +229,14 @@ impl GroupLimits {
         ("idempotency_bytes_max", 256 * GIB),
     ];
 
+    /// Returns the value of the limit `name` that counts against a tenant's cap. The size of retained events counts only
+    /// while retention is enabled.
+    #[must_use]
+    pub fn value_for_cap(&self, name: &str) -> u64 {
+        let counts = name != "event_retention_bytes_max" || self.event_retention_ms > 0;
+        self.get(name).filter(|_| counts).unwrap_or_default()
+    }
+
     fn in_memory_max(name: &str) -> Option<u64> {
         Self::IN_MEMORY_MAX.into_iter().find(|(known, _)| *known == name).map(|(_, max)| max)
     }

@@ -39,6 +39,8 @@ pub struct StoredBytes {
     pub counted: u64,
     /// The size of the changes whose effect on `counted` only a measurement can establish.
     pub unverified: u64,
+    /// The part of `counted` that may be far too high, as after a restart or a split.
+    pub outdated: u64,
 }
 
 /// A tenant's usage on one node.

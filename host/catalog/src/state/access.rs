@@ -21,10 +21,6 @@ const RESERVED_TENANT: &str = "quorate";
 
 const TOKEN_NAME_FIELD: &str = "the name of a token";
 
-/// The name of the limit on the size of retained events, which has no effect while event retention is
-/// disabled.
-pub(super) const RETENTION_BYTES_LIMIT: &str = "event_retention_bytes_max";
-
 impl NewToken {
     /// Validates a token name before the change is proposed. A secret in the name would otherwise stay in the
     /// Raft log, even if the catalog rejected the command.
@@ -309,10 +305,8 @@ impl CatalogState {
     ) -> Result<(), CatalogError> {
         let Some(tenant) = self.access.tenant(name.tenant()) else { return Ok(()) };
         self.check_group_count(name.tenant(), 1, replaced)?;
-        // The quota on the size of retained events applies only while event retention is enabled.
-        let applies = |name: &str| name != RETENTION_BYTES_LIMIT || limits.event_retention_ms > 0;
-        for (name, max) in tenant.quotas.limits_max.iter().filter(|(name, _)| applies(name)) {
-            check_quota(tenant, name, limits.get(name).unwrap_or_default(), *max)?;
+        for (name, max) in &tenant.quotas.limits_max {
+            check_quota(tenant, name, limits.value_for_cap(name), *max)?;
         }
         Ok(())
     }

@@ -2,10 +2,7 @@
 //!
 //! A reconfiguration is recorded as an [`Upgrade`] that keeps the plugin, and is carried out in the same way.
 
-use super::{
-    CatalogState, access::RETENTION_BYTES_LIMIT, apply::ChangeResult, members::invalid_membership,
-    upgrades::push_upgrade,
-};
+use super::{CatalogState, apply::ChangeResult, members::invalid_membership, upgrades::push_upgrade};
 use crate::{CatalogError, CatalogReply, Group, Upgrade};
 use quorate_types::{ExecutionVersion, GroupName, GroupSettings, SettingsEdit};
 
@@ -50,7 +47,7 @@ impl CatalogState {
         if current.limits.event_retention_ms == 0 && limits.event_retention_ms > 0 {
             self.check_limit_quotas(
                 name,
-                [(RETENTION_BYTES_LIMIT, limits.event_retention_bytes_max)].into_iter(),
+                [("event_retention_bytes_max", limits.event_retention_bytes_max)].into_iter(),
             )?;
         }
         // A group that is above a quota, because the quota was lowered later, can still be moved towards it.

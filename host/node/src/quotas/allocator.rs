@@ -74,6 +74,7 @@ impl QuotaAllocator {
             stored: stored.fold(StoredBytes::default(), |sum, item| StoredBytes {
                 counted: sum.counted.saturating_add(item.counted),
                 unverified: sum.unverified.saturating_add(item.unverified),
+                outdated: sum.outdated.saturating_add(item.outdated),
             }),
             used: Rates { commands: sum(&commands), fuel: sum(&fuel) },
             local_shares: Rates {
@@ -159,7 +160,7 @@ mod tests {
     fn expired_reports_are_ignored() {
         let (mut allocator, second) = (QuotaAllocator::default(), Duration::from_secs(1));
         let rates = Rates { commands: RateUsage { used: 7, was_limited: true }, ..Rates::default() };
-        let stored = StoredBytes { counted: 100, unverified: 1 };
+        let stored = StoredBytes { counted: 100, unverified: 1, outdated: 3 };
         let held = PerNodeResources { watches: 3, connections: 4, memory_bytes: 5 };
         let uses = TenantUsage { rates, stored, resources: held };
         let max = Rates { commands: Some(10), fuel: None };
@@ -167,7 +168,7 @@ mod tests {
         allocator.record_report(second * 3, NodeId(2), [(acme(), uses)].into());
         let shares = |now, node| allocator.shares(now, NodeId(node), &acme(), max);
         assert_eq!(shares(second * 3, 1).used.commands, 14);
-        assert_eq!(shares(second * 3, 1).stored, StoredBytes { counted: 200, unverified: 2 });
+        assert_eq!(shares(second * 3, 1).stored, StoredBytes { counted: 200, unverified: 2, outdated: 6 });
         assert_eq!(
             shares(second * 3, 1).peak_resources,
             held,

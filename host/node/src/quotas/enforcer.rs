@@ -44,9 +44,9 @@ impl ReplicaUsage {
         self.size.total_bytes().max(full.map_or(0, |full| full.current_bytes()))
     }
 
-    fn unverified_bytes(&self) -> u64 {
+    fn outdated_bytes(&self) -> u64 {
         let is_unknown = !self.has_caught_up() || (self.size.is_outdated && self.size.follows_entries);
-        self.size.unverified_bytes.max(if is_unknown { self.stored_bytes() } else { 0 })
+        if is_unknown { self.stored_bytes() } else { 0 }
     }
 
     /// Whether a timer entry would free storage. Retained events and idempotency keys expire only when an entry is
@@ -85,7 +85,8 @@ impl LocalTenant {
     fn stored(&self) -> StoredBytes {
         self.leaders().fold(StoredBytes::default(), |sum, replica| StoredBytes {
             counted: sum.counted.saturating_add(replica.stored_bytes()),
-            unverified: sum.unverified.saturating_add(replica.unverified_bytes()),
+            unverified: sum.unverified.saturating_add(replica.size.unverified_bytes),
+            outdated: sum.outdated.saturating_add(replica.outdated_bytes()),
         })
     }
 
@@ -160,7 +161,7 @@ impl TenantState {
             return [storage, FullnessDecision::default()];
         };
 
-        let in_memory = StoredBytes { counted: share.peak_resources.memory_bytes, unverified: 0 };
+        let in_memory = StoredBytes { counted: share.peak_resources.memory_bytes, ..StoredBytes::default() };
         let memory = self.memory.check(in_memory, record.quotas.per_node_max.memory_bytes);
         if let Some(is_full) = memory.is_full {
             meter.set_memory_full(is_full);
@@ -171,7 +172,7 @@ impl TenantState {
                 && (replica.kind == MachineKind::Store || memory.is_full == Some(false))
         });
         // A purge cannot be undone, so it needs sizes that are known.
-        let verified_bytes = stored.counted.saturating_sub(stored.unverified);
+        let verified_bytes = stored.counted.saturating_sub(stored.outdated);
         let needs_storage = tenant.leaders().next().is_some()
             && max.is_some_and(|max| verified_bytes > if is_full { low_watermark(max) } else { max });
         effects.extend(self.eviction.measure(deleted.filter(|_| needs_storage)).map(QuotaEffect::Evict));
@@ -247,11 +248,14 @@ impl QuotaEnforcer {
                 meter.set_storage_limit(None);
                 continue;
             };
-            let quotas = &record.quotas;
+            let (quotas, previous_rates) = (&record.quotas, meter.rates_max());
             meter.set_rate_limits(
                 quotas.rates_max,
                 self.shares.rate_limits(now.monotonic, &record.name, quotas.rates_max, nodes),
             );
+            if meter.rates_max() != previous_rates {
+                meter.users().update_rates(now.monotonic, meter);
+            }
             meter.set_memory_limit(quotas.per_node_max.memory_bytes);
             let share = response.and_then(|shares| shares.get(&record.name));
             let [storage, memory] = state.decide(catalog, (record, tenant), share, &mut effects);

@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     fn stored(counted: u64, unverified: u64) -> StoredBytes {
-        StoredBytes { counted, unverified }
+        StoredBytes { counted, unverified, outdated: 0 }
     }
 
     #[test]

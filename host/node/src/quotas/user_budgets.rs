@@ -82,6 +82,16 @@ impl Debt {
         Duration::from_micros(amount.saturating_mul(1_000_000) / self.per_second.max(1))
     }
 
+    /// A higher rate also shortens the existing debt. A lower one applies only to new work.
+    fn set_rate(&mut self, now: Duration, per_second: u64) {
+        if per_second > self.per_second && self.repaid_at > now {
+            let owed = self.repaid_at.saturating_sub(now).as_micros().saturating_mul(self.per_second.into());
+            self.repaid_at =
+                now + Duration::from_micros(u64::try_from(owed / u128::from(per_second)).unwrap_or(u64::MAX));
+        }
+        self.per_second = per_second;
+    }
+
     fn add(&mut self, now: Duration, amount: u64) {
         self.repaid_at = self.repaid_at.max(now) + self.time_for(amount);
     }
@@ -105,12 +115,27 @@ struct Budget {
     slow_until: Duration,
     /// The start times of the running requests, by `RequestKind`.
     running: [Vec<Duration>; 2],
-    running_max: u64,
+    /// The issuer's request rate, with which all limits grow.
+    requests_per_second: u32,
     requests: usize,
     queued_bytes: u64,
 }
 
 impl Budget {
+    fn scaled(&self, limit: u64) -> u64 {
+        limit.saturating_mul(self.requests_per_second.into()) / u64::from(USER_REQUESTS_PER_SECOND_DEFAULT)
+    }
+
+    fn update_rates(&mut self, now: Duration, meter: &Meter) {
+        let share = |max: Option<u64>| max.map_or(u64::MAX, |max| max.div_ceil(TENANT_SHARE_DIVISOR));
+        let rates = meter.rates_max();
+        self.all.set_rate(now, self.scaled(FUEL_PER_SECOND).min(share(rates.fuel)));
+        self.commands.set_rate(now, self.scaled(share(rates.commands)));
+        self.key_bytes
+            .set_rate(now, self.scaled(share(meter.storage_limit())).div_ceil(KEY_PERIOD.as_secs()));
+        self.long_commands.set_rate(now, self.scaled(LONG_COMMAND_FUEL_PER_SECOND));
+    }
+
     fn is_in_use(&self, now: Duration) -> bool {
         let running_until = self.running.iter().flatten().map(|start| *start + RUNNING_TIME_MAX);
         let debts = [&self.all, &self.long_commands, &self.commands, &self.key_bytes];
@@ -134,6 +159,11 @@ pub(crate) struct UserBudgets {
 }
 
 impl UserBudgets {
+    /// Applies the tenant's new quotas to the users who send no request, but have live queries.
+    pub(super) fn update_rates(&mut self, now: Duration, meter: &Meter) {
+        self.budgets.values_mut().for_each(|budget| budget.update_rates(now, meter));
+    }
+
     /// Charges a call that has spent `fuel`.
     pub(super) fn charge(
         &mut self,
@@ -192,29 +222,18 @@ impl UserRequest {
 
     /// Counts a request of `bytes`, unless the user has too many bytes queued.
     pub fn open(meter: Arc<Meter>, now: Duration, user: &User, bytes: u64) -> Result<Self, RateExceeded> {
-        let rate = u64::from(user.requests_per_second_max.max(USER_REQUESTS_PER_SECOND_DEFAULT));
-        let scaled = |limit: u64| limit.saturating_mul(rate) / u64::from(USER_REQUESTS_PER_SECOND_DEFAULT);
         let mut users = meter.users();
         if users.next_sweep <= now {
             users.next_sweep = now + SWEEP_INTERVAL;
             users.budgets.retain(|_, budget| budget.is_in_use(now));
         }
         let budget = users.budgets.entry(user.identity.name().to_owned()).or_default();
-        if budget.queued_bytes >= scaled(QUEUED_BYTES_MAX) {
-            return Err(RateExceeded {
-                quota: "user_queued_bytes",
-                max: scaled(QUEUED_BYTES_MAX),
-                retry_after: RUNNING_TIME_MAX,
-            });
+        budget.requests_per_second = user.requests_per_second_max.max(USER_REQUESTS_PER_SECOND_DEFAULT);
+        budget.update_rates(now, &meter);
+        let max = budget.scaled(QUEUED_BYTES_MAX);
+        if budget.queued_bytes >= max {
+            return Err(RateExceeded { quota: "user_queued_bytes", max, retry_after: RUNNING_TIME_MAX });
         }
-        let (rates, share) = (meter.rates_max(), |max: Option<u64>| {
-            max.map_or(u64::MAX, |max| max.div_ceil(TENANT_SHARE_DIVISOR))
-        });
-        budget.all.per_second = scaled(FUEL_PER_SECOND).min(share(rates.fuel));
-        budget.commands.per_second = scaled(share(rates.commands));
-        budget.key_bytes.per_second = scaled(share(meter.storage_limit())).div_ceil(KEY_PERIOD.as_secs());
-        budget.long_commands.per_second = scaled(LONG_COMMAND_FUEL_PER_SECOND);
-        budget.running_max = scaled(RUNNING_MAX);
         (budget.requests, budget.queued_bytes) = (budget.requests + 1, budget.queued_bytes + bytes);
         drop(users);
         Ok(Self { meter, user: user.identity.clone(), bytes, started: None })
@@ -231,20 +250,19 @@ impl UserRequest {
                 budget.long_commands.check(now + LONG_COMMAND_BURST, "user_long_command_fuel_per_second")?;
                 if self.meter.storage_limit().is_some_and(|max| self.meter.stored_bytes() >= max / 2) {
                     budget.key_bytes.check(now + KEY_BURST, "user_key_bytes_per_second")?;
+                } else {
+                    // Otherwise the user would be locked out for minutes as soon as the limit applies.
+                    budget.key_bytes.repaid_at = budget.key_bytes.repaid_at.min(now + KEY_BURST);
                 }
                 budget.commands.check(now + BURST, "user_commands_per_second")?;
             }
             budget.all.check(now + BURST, "user_fuel_per_second")?;
-            let running = &mut budget.running[kind as usize];
+            let (max, running) = (budget.scaled(RUNNING_MAX), &mut budget.running[kind as usize]);
             running.retain(|start| now < *start + RUNNING_TIME_MAX);
-            if let Some(newest) = running.last().filter(|_| running.len() as u64 >= budget.running_max) {
+            if let Some(newest) = running.last().filter(|_| running.len() as u64 >= max) {
                 let retry_after =
                     (now.saturating_sub(*newest) / 2).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
-                return Err(RateExceeded {
-                    quota: "user_concurrent_requests",
-                    max: budget.running_max,
-                    retry_after,
-                });
+                return Err(RateExceeded { quota: "user_concurrent_requests", max, retry_after });
             }
             running.push(now);
             budget.commands.add(now, (kind == RequestKind::Command).into());

@@ -3,7 +3,7 @@
 use super::{Task, messages};
 use crate::{
     ReplicaFault, ReplicaStart,
-    ports::{AppliedPoint, Call, GroupLimits, HostFault, Outcome, QuotaFull},
+    ports::{AppliedPoint, Call, GroupLimits, HostFault, Outcome, QuotaFull, StoreGrowth},
     range::RangeGate,
     refuse_user,
     tables::{
@@ -27,6 +27,7 @@ pub(crate) struct EntryTables {
     /// The free space in the event stream, not counting `page`.
     free_bytes: u64,
     full: Option<QuotaFull>,
+    kind: MachineKind,
 }
 
 pub(super) fn tables_fault(fault: HostFault) -> ReplicaFault {
@@ -65,7 +66,16 @@ impl EntryTables {
             events.discard(&mut writer).map_err(tables_fault)?;
         }
         let (gate, page) = (RangeGate::from_point(point), OpenPage::default());
-        Ok(Self { entry, gate, writer, page, bytes_before, free_bytes, full: point.full })
+        Ok(Self {
+            entry,
+            gate,
+            writer,
+            page,
+            bytes_before,
+            free_bytes,
+            full: point.full,
+            kind: start.plugin.kind(),
+        })
     }
 
     /// Returns whether the next call may emit events. Its events may exceed the limit, so that any command
@@ -92,6 +102,16 @@ impl EntryTables {
             && let Some(refusal) = refuse_large_outcome(command, &call.outcome, limits)
         {
             Some(refusal.into())
+        } else if let Some(full) = &self.full
+            && self.kind == MachineKind::Memory
+            && !full.admits_cached(
+                &StoreGrowth::default(),
+                tables.sessions.reply_bytes(),
+                task.cached_bytes(&call.outcome),
+            )
+        {
+            // A store machine checks this later, when it knows what the command has deleted.
+            Some(Outcome::Full)
         } else if self.may_emit() || call.events.is_empty() {
             messages::refuse_sends(&tables.messages.outbox, &self.gate, self.full, task, &call.messages)
         } else {

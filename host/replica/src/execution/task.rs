@@ -72,6 +72,14 @@ fn tasks<'a>(body: &'a EntryBody, timers: &PendingTimers) -> (u64, Vec<Task<'a>>
 }
 
 impl<'a> Task<'a> {
+    /// Returns the bytes that a session caches if the task has this outcome.
+    pub(crate) fn cached_bytes(&self, outcome: &Outcome) -> usize {
+        match (self, outcome) {
+            (Self::SessionCommand(..), Outcome::Reply(bytes) | Outcome::Rejection(bytes)) => bytes.len(),
+            _ => 0,
+        }
+    }
+
     pub(crate) fn from_command(command: &'a Command) -> Self {
         match command {
             Command::Apply { bytes, ticket: None, caller, routing } => {

@@ -129,7 +129,7 @@ struct StoreEntry<'a> {
     full: Option<QuotaFull>,
     /// The outbox before the entry, if the group is full.
     outbox: Option<Outbox>,
-    /// The size of the sessions' cached replies before the entry.
+    /// The size of the sessions' cached replies before the entry, plus those that a full group has admitted since.
     cached_bytes: u64,
     /// Whether the events and idempotency keys are on disk, where the storage quota limits them.
     reserves_host_keys: bool,
@@ -156,14 +156,12 @@ impl StoreEntry<'_> {
             )
         });
         let uses_reserve = is_admitted_outcome || matches!(task, Task::Timer(_));
-        let cached = match (task, &call.outcome) {
-            (Task::SessionCommand(..), Outcome::Reply(bytes) | Outcome::Rejection(bytes)) => bytes.len(),
-            _ => 0,
-        };
+        let cached = task.cached_bytes(&call.outcome);
         if full.admits_cached(&growth, self.cached_bytes, cached)
             && (is_admitted_outcome || full.admits_retained(&growth, retained))
             && full.admit(&growth, uses_reserve)
         {
+            self.cached_bytes += cached as u64;
             return Ok(call);
         }
         let Call { fuel, logs, .. } = call;

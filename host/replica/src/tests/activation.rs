@@ -358,3 +358,16 @@ fn migration_of_a_full_group_must_fit_into_the_reserve_from_level_18() {
         );
     }
 }
+
+#[test]
+fn upgrade_timer_of_a_full_group_must_fit_into_twice_the_reserve() {
+    let fails = |growth_bytes| {
+        let (disk, plugin) = (MemoryDisk::default(), NativePlugin::new(MachineKind::Store));
+        disk.plugins.add(digest(2), Arc::new(plugin.with_upgrade_timer()));
+        let mut start = disk.start(Arc::new(plugin), digest(1), GroupLimits::default());
+        start.initial.full = Some(QuotaFull { bytes: 0, growth_bytes, covers_messages: true });
+        let result = InMemoryReplica::open_on(start, disk).unwrap().append(activate(1, digest(2))).unwrap();
+        record(&result).failure.as_ref().map(|failure| failure.contains("storage quota"))
+    };
+    assert_eq!([1 << 20, 2 << 20].map(fails), [None, Some(true)]);
+}

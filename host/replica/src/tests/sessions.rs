@@ -326,15 +326,15 @@ fn session_operations_change_the_digest() {
 
 #[test]
 fn sessions_of_a_full_group_stop_caching_large_replies_from_level_18() {
-    for covers_messages in [false, true] {
-        let mut host = Host::with_limits(MachineKind::Store, &[("reply_bytes_max", 600_000)]);
+    for (kind, covers_messages) in KINDS.into_iter().flat_map(|kind| [(kind, false), (kind, true)]) {
+        let mut host = Host::with_limits(kind, &[("reply_bytes_max", 600_000)]);
         // The command stores a pair when it first runs.
         host.apply_one("reply 1");
         host.append(EntryBody::Order { time_ms: 7, order: Order::Full { bytes: 0, covers_messages } });
-        let refused = ["reply 600000", "reply 600000", "reply 600000", "reply 10"].map(|command| {
-            let command = ticketed(open(&mut host), 1, command);
-            apply(&mut host, &[command]).commands[0].outcome == Outcome::Full
-        });
+        let commands = ["reply 600000", "reply 600000", "reply 600000", "reply 10"]
+            .map(|command| ticketed(open(&mut host), 1, command));
+        let refused: Vec<_> =
+            apply(&mut host, &commands).commands.iter().map(|call| call.outcome == Outcome::Full).collect();
         assert_eq!(refused, [false, false, covers_messages, false]);
     }
 }

@@ -5,7 +5,8 @@ use crate::{Deadline, RequestError};
 use quorate_replica::ports::QuotaFull;
 
 impl TenantQuotas {
-    /// Checks whether a tenant may add a group or a range.
+    /// Checks whether a tenant may add a group or a range. Its deleted groups count until they are purged, because it
+    /// could otherwise fill one reserve after another.
     ///
     /// # Errors
     /// If it has used up both its storage quota and the reserve.

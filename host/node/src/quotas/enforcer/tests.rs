@@ -3,7 +3,11 @@
 use super::*;
 use crate::placement::tests::cluster::Cluster;
 use quorate_catalog::{AccessChange, Change, LifecycleChange, Quotas};
+use quorate_replica::{Command, EntryBody, in_memory::InMemoryReplica};
+use quorate_replica_testing::NativePlugin;
+use quorate_types::{GroupLimits, PluginDigest};
 
+const NOW_MS: u64 = 1_000_000_000;
 const LIVE: GroupId = GroupId(1);
 const MARK: QuotaEffect = QuotaEffect::SetFull(LIVE, true);
 
@@ -40,7 +44,7 @@ fn effects(passes: usize, live: ReplicaUsage, deleted_bytes: u64) -> Vec<QuotaEf
         let shares = usage
             .map(|(name, used)| (name, TenantShare { stored: used.stored, ..TenantShare::default() }))
             .collect();
-        enforcer.enforce(Now::default(), &cluster.catalog, &tenants, Some(&shares))
+        enforcer.enforce(Now { wall_ms: NOW_MS, ..Now::default() }, &cluster.catalog, &tenants, Some(&shares))
     };
     (0..passes).flat_map(pass).collect()
 }
@@ -63,4 +67,27 @@ fn replaying_leader_neither_marks_its_group_nor_purges_another() {
     let mut live = leader(LIVE, 110);
     live.role.term += 1;
     assert!(effects(6, live, 1).iter().all(|effect| *effect == QuotaEffect::SetFull(GroupId(2), true)));
+}
+
+#[test]
+fn idle_group_gets_an_entry_if_its_tenant_needs_the_space_of_expired_keys() {
+    let expires = |(plugin_bytes, submitted_ms)| {
+        let plugin = Arc::new(NativePlugin::new(MachineKind::Store));
+        let mut group =
+            InMemoryReplica::open(plugin, PluginDigest::of(b"plugin"), GroupLimits::default()).unwrap();
+        group
+            .append(EntryBody::commands(submitted_ms, [Command::keyed("add a 1", "key".parse().unwrap())]))
+            .unwrap();
+        let mut live = ReplicaUsage { applied: group.replica.applied_point(), ..leader(LIVE, plugin_bytes) };
+        live.role.term = live.applied.term;
+        effects(1, live, 0).contains(&QuotaEffect::Expire(LIVE))
+    };
+    assert_eq!([(99, 1), (99, NOW_MS), (50, 1)].map(expires), [true, false, false]);
+}
+
+#[test]
+fn commands_since_a_checkpoint_do_not_prevent_a_purge() {
+    let mut live = ReplicaUsage { kind: MachineKind::Memory, ..leader(LIVE, 50) };
+    (live.size.follows_entries, live.size.unverified_bytes) = (false, 1_000);
+    assert!(matches!(effects(4, live, 60)[..], [.., QuotaEffect::Evict(_)]));
 }

@@ -88,5 +88,24 @@ fn keys_of_one_user_fill_a_quarter_of_the_storage_quota_before_they_expire() {
     };
     assert_eq!((0..300).filter_map(run).count(), 300, "the tenant has plenty of room");
     meter.replace_stored_bytes(0, 1_000_000);
+    assert!((300..310).any(|seconds| run(seconds).is_some()), "earlier keys cause no long wait");
     assert_eq!((1_000..1_300).filter_map(run).count(), 50);
+}
+
+#[test]
+fn higher_quota_shortens_a_debt_and_a_lower_one_does_not_extend_it() {
+    let (meter, ada) = (Arc::<Meter>::default(), user("ada"));
+    let wait_under = |fuel| {
+        let quota = Rates { commands: None, fuel };
+        meter.set_rate_limits(quota, quota);
+        let mut request = UserRequest::open(meter.clone(), START, &ada, 0).unwrap();
+        request.try_start(START, RequestKind::Query).err().map(|refusal| refusal.retry_after.as_secs())
+    };
+    assert_eq!(wait_under(Some(4_000)), None);
+    let call = Call::from_outcome(Outcome::Reply("".into()));
+    meter.users().charge(START, &ada.identity, (RequestKind::Query, 0), &call, 1_000_000);
+    assert_eq!(
+        [Some(4_000), Some(40_000), Some(4_000), None].map(wait_under),
+        [Some(998), Some(98), Some(98), None]
+    );
 }
