@@ -75,6 +75,7 @@ fn encode_usage(tenant: &str, TenantUsage { rates, stored, resources }: &TenantU
         stored_bytes: stored.counted,
         bytes_since: stored.unverified,
         outdated_bytes: stored.outdated,
+        is_full: stored.is_full,
         watches: resources.watches,
         connections: resources.connections,
         plugin_memory_bytes: resources.memory_bytes,
@@ -94,6 +95,7 @@ pub(crate) fn decode_usage(request: ShareQuotasRequest) -> Option<UsageByTenant>
             counted: usage.stored_bytes,
             unverified: usage.bytes_since,
             outdated: usage.outdated_bytes,
+            is_full: usage.is_full,
         };
         let resources = PerNodeResources {
             watches: usage.watches,
@@ -115,6 +117,7 @@ pub(crate) fn encode_shares(shares: TenantShares) -> ShareQuotasReply {
         stored_bytes: share.stored.counted,
         bytes_since: share.stored.unverified,
         outdated_bytes: share.stored.outdated,
+        is_full: share.stored.is_full,
         watches: share.peak_resources.watches,
         connections: share.peak_resources.connections,
         plugin_memory_bytes: share.peak_resources.memory_bytes,
@@ -130,6 +133,7 @@ fn decode_shares(reply: ShareQuotasReply) -> TenantShares {
             counted: share.stored_bytes,
             unverified: share.bytes_since,
             outdated: share.outdated_bytes,
+            is_full: share.is_full,
         };
         let peak_resources = PerNodeResources {
             watches: share.watches,
@@ -148,7 +152,7 @@ mod tests {
     #[test]
     fn tenant_usage_and_quota_shares_round_trip() {
         let acme = || "acme".parse().expect("a name");
-        let stored = StoredBytes { counted: 5, unverified: 6, outdated: 4 };
+        let stored = StoredBytes { counted: 5, unverified: 6, outdated: 4, is_full: true };
         let rates = Rates { commands: RateUsage { used: 7, was_limited: true }, fuel: RateUsage::default() };
         let held = PerNodeResources { watches: 3, connections: 4, memory_bytes: 5 };
         let expected = TenantUsage { rates, stored, resources: held };

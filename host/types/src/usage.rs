@@ -41,6 +41,8 @@ pub struct StoredBytes {
     pub unverified: u64,
     /// The part of `counted` that may be far too high, as after a restart or a split.
     pub outdated: u64,
+    /// Whether any of the groups is marked as full.
+    pub is_full: bool,
 }
 
 /// A tenant's usage on one node.

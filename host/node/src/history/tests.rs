@@ -161,6 +161,7 @@ fn flapping_problem_is_one_entry_across_a_failover() {
                 quota,
                 used: second,
                 max: 90,
+                is_full: false,
                 largest: None,
             })
             .collect()

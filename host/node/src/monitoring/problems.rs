@@ -3,6 +3,7 @@
 //! The texts never quote a plugin, because operators may not see tenants' data.
 
 use super::{FailedMessages, HealthIssue, group_problems::group_problem, is_nearly_full};
+use crate::quotas::low_watermark;
 use quorate_catalog::{BackupScope, IssuerName, Quotas};
 use quorate_proto::v1;
 use quorate_types::{GroupName, Level, MachineKind, NodeId, TenantShare};
@@ -29,6 +30,8 @@ pub enum Condition<'a> {
         quota: &'static str,
         used: u64,
         max: u64,
+        /// Whether groups refuse to grow because of this quota. That lasts until the usage is well below it.
+        is_full: bool,
         /// The group that uses most of the quota, if that is known.
         largest: Option<&'a GroupName>,
     },
@@ -154,21 +157,8 @@ impl Condition<'_> {
             ),
             Self::BackupOverdue(scope) => overdue_backup(scope),
             Self::IssuerKeysStale(name) => stale_keys(name),
-            Self::Quota { tenant, quota, used, max, largest } => {
-                let state = if used < max { "is close to" } else { "has reached" };
-                let group = largest.map(|name| format!(" Its largest group is {name}.")).unwrap_or_default();
-                let text = format!("Tenant {tenant} {state} its {quota} quota ({used} of {max}).{group}");
-                let (option, raised) = (quota.replace('_', "-"), used.max(max).saturating_mul(2).max(1));
-                let remedy = format!(
-                    "Reduce the usage, or raise the quota with `quorate tenant quota {tenant} --update --{option} {raised}`."
-                );
-                // The other quotas only prevent growth, or delay requests.
-                let is_critical = quota == "stored_bytes" && used >= max;
-                Problem {
-                    tenant: Some(tenant.to_owned()),
-                    is_critical,
-                    ..Problem::new("quota", text, remedy)
-                }
+            Self::Quota { tenant, quota, used, max, is_full, largest } => {
+                quota_problem(tenant, quota, (used, max), is_full, largest)
             }
             Self::UserKeysAboveQuota { largest, ranges, quota_bytes } => {
                 user_keys(&largest.logical(), ranges, quota_bytes)
@@ -178,6 +168,26 @@ impl Condition<'_> {
             Self::NacosGatewayMissing(name) => missing_gateway(name),
         })
     }
+}
+
+fn quota_problem(
+    tenant: &str,
+    quota: &str,
+    (used, max): (u64, u64),
+    is_full: bool,
+    largest: Option<&GroupName>,
+) -> Problem {
+    let state = if is_full || used >= max { "has reached" } else { "is close to" };
+    let group = largest.map(|name| format!(" Its largest group is {name}.")).unwrap_or_default();
+    let text = format!("Tenant {tenant} {state} its {quota} quota ({used} of {max}).{group}");
+    let (option, raised) = (quota.replace('_', "-"), used.max(max).saturating_mul(2).max(1));
+    let target = if is_full { format!(" to {}", low_watermark(max)) } else { String::new() };
+    let remedy = format!(
+        "Reduce the usage{target}, or raise the quota with `quorate tenant quota {tenant} --update --{option} {raised}`."
+    );
+    // The other quotas only prevent growth, or delay requests.
+    let is_critical = is_full || (quota == "stored_bytes" && used >= max);
+    Problem { tenant: Some(tenant.to_owned()), is_critical, ..Problem::new("quota", text, remedy) }
 }
 
 fn missing_gateway(name: &GroupName) -> Problem {
@@ -256,6 +266,9 @@ pub fn quota_conditions<'a>(
             quota,
             used,
             max,
+            is_full: share.stored.is_full
+                && matches!(quota, "stored_bytes" | "plugin_memory_bytes")
+                && used > low_watermark(max),
             largest: None,
         })
     })

@@ -75,6 +75,7 @@ impl QuotaAllocator {
                 counted: sum.counted.saturating_add(item.counted),
                 unverified: sum.unverified.saturating_add(item.unverified),
                 outdated: sum.outdated.saturating_add(item.outdated),
+                is_full: sum.is_full || item.is_full,
             }),
             used: Rates { commands: sum(&commands), fuel: sum(&fuel) },
             local_shares: Rates {
@@ -160,7 +161,7 @@ mod tests {
     fn expired_reports_are_ignored() {
         let (mut allocator, second) = (QuotaAllocator::default(), Duration::from_secs(1));
         let rates = Rates { commands: RateUsage { used: 7, was_limited: true }, ..Rates::default() };
-        let stored = StoredBytes { counted: 100, unverified: 1, outdated: 3 };
+        let stored = StoredBytes { counted: 100, unverified: 1, outdated: 3, is_full: true };
         let held = PerNodeResources { watches: 3, connections: 4, memory_bytes: 5 };
         let uses = TenantUsage { rates, stored, resources: held };
         let max = Rates { commands: Some(10), fuel: None };
@@ -168,7 +169,10 @@ mod tests {
         allocator.record_report(second * 3, NodeId(2), [(acme(), uses)].into());
         let shares = |now, node| allocator.shares(now, NodeId(node), &acme(), max);
         assert_eq!(shares(second * 3, 1).used.commands, 14);
-        assert_eq!(shares(second * 3, 1).stored, StoredBytes { counted: 200, unverified: 2, outdated: 6 });
+        assert_eq!(
+            shares(second * 3, 1).stored,
+            StoredBytes { counted: 200, unverified: 2, outdated: 6, is_full: true }
+        );
         assert_eq!(
             shares(second * 3, 1).peak_resources,
             held,

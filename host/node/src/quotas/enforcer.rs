@@ -87,6 +87,7 @@ impl LocalTenant {
             counted: sum.counted.saturating_add(replica.stored_bytes()),
             unverified: sum.unverified.saturating_add(replica.size.unverified_bytes),
             outdated: sum.outdated.saturating_add(replica.outdated_bytes()),
+            is_full: sum.is_full || replica.applied.full.is_some(),
         })
     }
 
@@ -208,6 +209,7 @@ impl QuotaEnforcer {
         let (elapsed, mut usage) =
             (now.saturating_sub(mem::replace(&mut self.reported_at, now)), UsageByTenant::new());
         for (name, tenant) in tenants {
+            tenant.meter.pay_installment();
             let rates = tenant.meter.take_usage(elapsed);
             let Some(record) = catalog.access().tenant(name) else { continue };
             self.tenants.entry(record.name.clone()).or_default().metered_bytes = tenant.meter.stored_bytes();

@@ -50,7 +50,9 @@ pub fn can_be_full(kind: MachineKind, level: Level) -> bool {
     }
 }
 
-pub(super) fn low_watermark(max: u64) -> u64 {
+/// Returns the usage above which a tenant with a quota of `max` stays full.
+#[must_use]
+pub fn low_watermark(max: u64) -> u64 {
     u64::try_from(u128::from(max) * u128::from(LOW_WATERMARK_PERCENT) / 100).unwrap_or(max)
 }
 
@@ -90,7 +92,7 @@ mod tests {
     use super::*;
 
     fn stored(counted: u64, unverified: u64) -> StoredBytes {
-        StoredBytes { counted, unverified, outdated: 0 }
+        StoredBytes { counted, unverified, ..StoredBytes::default() }
     }
 
     #[test]

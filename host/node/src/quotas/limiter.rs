@@ -224,11 +224,13 @@ impl Limiter {
         started: Duration,
         now: impl Fn() -> Duration,
     ) {
-        let fuel = self.spent_fuel(slice::from_ref(call), started, &now).sum();
-        self.meter.record_usage(Traffic::Client, 0, fuel);
+        let mut fuel = self.spent_fuel(slice::from_ref(call), started, &now).sum();
         if let Some(user) = caller.filter(|caller| caller.is_user()) {
-            self.meter.users().charge(now(), user, (RequestKind::Query, request.len()), call, fuel);
+            let mut users = self.meter.users();
+            users.charge(now(), user, (RequestKind::Query, request.len()), call, fuel);
+            fuel = users.defer(fuel, self.meter.rates_max().fuel);
         }
+        self.meter.record_usage(Traffic::Client, 0, fuel);
     }
 
     /// Charges an entry that a [`LeadingReplica`](crate::LeadingReplica) began to apply at `started`, to its tenant and
@@ -242,7 +244,9 @@ impl Limiter {
             &[]
         };
         let mut usage = [Traffic::Client, Traffic::Plugin].map(|traffic| (traffic, 0, 0_u64));
-        for (ordinal, (call, spent)) in calls.iter().zip(self.spent_fuel(calls, started, &now)).enumerate() {
+        for (ordinal, (call, mut spent)) in
+            calls.iter().zip(self.spent_fuel(calls, started, &now)).enumerate()
+        {
             let command = commands.get(ordinal);
             if let Some(command) = command
                 && let Some(user) = command.caller().filter(|caller| caller.is_user())
@@ -255,6 +259,7 @@ impl Limiter {
                 if matches!(command, Command::ApplyKeyed(_)) {
                     users.charge_key(now, user, call);
                 }
+                spent = users.defer(spent, self.meter.rates_max().fuel);
             }
             let (_, count, fuel) = &mut usage[command.map_or(Traffic::Plugin, traffic_of) as usize];
             (*count, *fuel) = (*count + 1, fuel.saturating_add(spent));

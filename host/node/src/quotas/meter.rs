@@ -187,6 +187,12 @@ impl Meter {
         self.buckets.fuel.charge(traffic, fuel);
     }
 
+    /// Charges one second's part of the fuel that end users have spent in advance.
+    pub(super) fn pay_installment(&self) {
+        let fuel = self.users().take_installment(self.rates_max().fuel);
+        self.record_usage(Traffic::Client, 0, fuel);
+    }
+
     /// Returns and resets the usage since the last call, as per-second rates over `elapsed`.
     pub fn take_usage(&self, elapsed: Duration) -> Rates<RateUsage> {
         let Rates { commands, fuel } = &self.buckets;

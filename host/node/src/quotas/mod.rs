@@ -22,7 +22,7 @@ mod users;
 
 pub use allocator::QuotaAllocator;
 pub use enforcer::{LocalTenant, LocalTenants, QuotaEffect, QuotaEnforcer, ReplicaUsage};
-pub use fullness::can_be_full;
+pub use fullness::{can_be_full, low_watermark};
 pub use limiter::{Limiter, WritesInFlight};
 pub use management::{Admitted, ManagementQueue};
 pub(crate) use measuring::{MeasurementSchedule, scan_interval};

@@ -10,6 +10,8 @@
 //! If the tenant has quotas on commands or storage, two more debts keep a user's commands and idempotency keys to a share
 //! of them.
 //!
+//! One request can cost minutes of a small fuel quota. The tenant pays for it in installments, so that only this user waits.
+//!
 //! A query can run beside others. So the queries of a user who has recently been costly move to the [slow lane](Lane),
 //! instead of being rationed like commands. The limits below are for the default request rate, and grow with a higher
 //! one. Times are monotonic.
@@ -26,6 +28,9 @@ const FUEL_PER_BYTE: u64 = 50;
 const FUEL_PER_SECOND: u64 = 500_000_000;
 /// A user gets at most `1 / TENANT_SHARE_DIVISOR` of each of the tenant's quotas.
 const TENANT_SHARE_DIVISOR: u64 = 4;
+/// The most fuel that a tenant pays in installments on one node. It covers all running requests of one user at the
+/// default limits, and bounds what many users gain over the quota.
+const DEFERRED_FUEL_MAX: u64 = 1_000_000_000;
 /// The time to repay the first debt, above which requests wait. Reruns of live queries wait at half of it, which
 /// leaves room for the user's own commands.
 const BURST: Duration = Duration::from_secs(2);
@@ -127,7 +132,6 @@ impl Budget {
     }
 
     fn update_rates(&mut self, now: Duration, meter: &Meter) {
-        let share = |max: Option<u64>| max.map_or(u64::MAX, |max| max.div_ceil(TENANT_SHARE_DIVISOR));
         let rates = meter.rates_max();
         self.all.set_rate(now, self.scaled(FUEL_PER_SECOND).min(share(rates.fuel)));
         self.commands.set_rate(now, self.scaled(share(rates.commands)));
@@ -144,6 +148,11 @@ impl Budget {
     }
 }
 
+/// Returns one user's share of a tenant's quota.
+fn share(quota: Option<u64>) -> u64 {
+    quota.map_or(u64::MAX, |max| max.div_ceil(TENANT_SHARE_DIVISOR))
+}
+
 fn outcome_bytes(call: &Call) -> usize {
     match &call.outcome {
         Outcome::Reply(bytes) | Outcome::Rejection(bytes) => bytes.len(),
@@ -156,12 +165,28 @@ fn outcome_bytes(call: &Call) -> usize {
 pub(crate) struct UserBudgets {
     budgets: BTreeMap<String, Budget>,
     next_sweep: Duration,
+    /// What users have spent, but the tenant has not paid yet.
+    deferred_fuel: u64,
 }
 
 impl UserBudgets {
     /// Applies the tenant's new quotas to the users who send no request, but have live queries.
     pub(super) fn update_rates(&mut self, now: Duration, meter: &Meter) {
         self.budgets.values_mut().for_each(|budget| budget.update_rates(now, meter));
+    }
+
+    /// Returns the part of a user's `fuel` that a tenant with this quota pays now, and defers the rest.
+    pub(super) fn defer(&mut self, fuel: u64, quota: Option<u64>) -> u64 {
+        let deferred = fuel.saturating_sub(share(quota)).min(DEFERRED_FUEL_MAX - self.deferred_fuel);
+        self.deferred_fuel += deferred;
+        fuel - deferred
+    }
+
+    /// Returns the deferred fuel that the tenant pays in this second.
+    pub(super) fn take_installment(&mut self, quota: Option<u64>) -> u64 {
+        let installment = self.deferred_fuel.min(share(quota));
+        self.deferred_fuel -= installment;
+        installment
     }
 
     /// Charges a call that has spent `fuel`.

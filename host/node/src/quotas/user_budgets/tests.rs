@@ -1,7 +1,8 @@
 //! Tests of users' budgets, with a simulated clock.
 
 use super::*;
-use quorate_types::Rates;
+use crate::quotas::Limiter;
+use quorate_types::{MachineKind, Rates};
 
 const START: Duration = Duration::from_secs(100);
 
@@ -108,4 +109,26 @@ fn higher_quota_shortens_a_debt_and_a_lower_one_does_not_extend_it() {
         [Some(4_000), Some(40_000), Some(4_000), None].map(wait_under),
         [Some(998), Some(98), Some(98), None]
     );
+}
+
+#[test]
+fn tenant_pays_for_a_costly_user_in_installments_that_leave_room_for_others() {
+    let (meter, quota) = (Arc::<Meter>::default(), Rates { commands: None, fuel: Some(2_000_000) });
+    meter.set_rate_limits(quota, quota);
+    let limiter = Limiter::new(meter.clone(), MachineKind::Store);
+    let call = Call { fuel: 160_000_000, ..Call::from_outcome(Outcome::Reply("".into())) };
+    let query = |name: &str, now| {
+        limiter.admit_query(|| now).ok()?;
+        limiter.charge_query((Some(&user(name).identity), b""), &call, now, || now);
+        Some(())
+    };
+    query("ada", START).unwrap();
+    for seconds in 0..400 {
+        assert_eq!(limiter.admit_query(|| START + Duration::from_secs(seconds)), Ok(()));
+        meter.pay_installment();
+    }
+    assert_eq!(meter.take_usage(Duration::from_secs(1)).fuel.used, call.fuel);
+    let crowd =
+        (400..460).filter_map(|seconds| query(&seconds.to_string(), START + Duration::from_secs(seconds)));
+    assert_eq!(crowd.count(), 7, "further users gain nothing");
 }

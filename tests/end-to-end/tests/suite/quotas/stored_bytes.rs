@@ -144,3 +144,12 @@ async fn tenant_beyond_its_reserve_gets_no_other_from_a_split_or_a_new_group() {
         assert!(output.stderr.contains("and the reserve"), "{line}: {}", output.stderr);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn problem_stays_critical_while_a_tenant_just_below_its_quota_is_full() {
+    let cluster = start("", "careless", "--stored-bytes 900000").await;
+    submit(&cluster, "store", json!({"rows": 9})).await;
+    expect_full(&cluster, true, "increment", || json!({"name": fastrand::u64(..).to_string()})).await;
+    json(&cluster, "tenant quota test --stored-bytes 1040000");
+    expect_reported_excess(&cluster, 10, 10).await;
+}
