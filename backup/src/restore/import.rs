@@ -1,5 +1,6 @@
 //! Drives one import: upload the state, wait for the replicas, and abort after a failure.
 
+use super::quotas::explain_refusal;
 use crate::{BackupError, Progress, Unit, nodes, replay::ImportableState};
 use bytes::Bytes;
 use quorate_client::{Client, Group};
@@ -63,8 +64,19 @@ impl<'a> Import<'a> {
     pub(super) async fn upload(
         &mut self,
         tables: Bytes,
-        mut state: ImportableState,
+        state: ImportableState,
     ) -> Result<String, BackupError> {
+        let (tables_bytes, estimate) = (tables.len() as u64, state.bytes_estimate);
+        match self.send(tables, state).await {
+            Ok(address) => Ok(address),
+            Err(error) => {
+                let bytes = tables_bytes.saturating_add(estimate.max(self.state_bytes));
+                Err(explain_refusal(self.client, &self.name, bytes, error).await)
+            }
+        }
+    }
+
+    async fn send(&mut self, tables: Bytes, mut state: ImportableState) -> Result<String, BackupError> {
         let address = self.address().await?;
         let tables_bytes = tables.len() as u64;
         let header = UploadStateHeader {

@@ -4,8 +4,8 @@
 
 use super::{Restorer, group::GroupPlan, retained, selection::Selection};
 use crate::{BackupError, Result, archive::Archive, limits};
-use quorate_client::{Group, Quotas, Tenant};
-use quorate_proto::errors;
+use quorate_client::{Client, Group, Quotas, Tenant};
+use quorate_proto::{errors, reason};
 use quorate_types::GroupLimits;
 use std::collections::HashMap;
 
@@ -50,11 +50,7 @@ impl Restorer {
         );
         Err(BackupError::new(errors::QUOTA_EXCEEDED, message)
             .with_cause("deleted and replaced groups count until they are purged")
-            .with_remedy(format!(
-                "purge deleted groups, or as a cluster admin, run \
-                 `quorate tenant quota {name} --update --stored-bytes {}`",
-                needed.saturating_add(needed / HEADROOM_DIVISOR)
-            )))
+            .with_remedy(storage_remedy(name, needed)))
     }
 
     /// Returns the bytes that a new group will store. Fails if its limits exceed the tenant's caps.
@@ -80,6 +76,32 @@ impl Restorer {
             total = total.saturating_add(bytes);
         }
         Ok(total)
+    }
+}
+
+fn storage_remedy(tenant: &str, needed_bytes: u64) -> String {
+    format!(
+        "purge deleted groups that you no longer need, or as a cluster admin, run \
+         `quorate tenant quota {tenant} --update --stored-bytes {}`",
+        needed_bytes.saturating_add(needed_bytes / HEADROOM_DIVISOR)
+    )
+}
+
+/// Names a sufficient quota if the storage quota has refused `bytes` for `group`. The node sees only a part of them.
+pub(super) async fn explain_refusal(
+    client: &Client,
+    group: &str,
+    bytes: u64,
+    error: BackupError,
+) -> BackupError {
+    if error.reason != reason::QUOTA_EXCEEDED {
+        return error;
+    }
+    match client.list_tenants(group.split('/').next()).await.unwrap_or_default().first() {
+        Some(Tenant { name, stored_bytes: Some(used), .. }) => {
+            error.with_remedy(storage_remedy(name, used.saturating_add(bytes)))
+        }
+        _ => error,
     }
 }
 

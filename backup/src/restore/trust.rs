@@ -131,8 +131,8 @@ fn omitted_issuer(issuer: &ExportedIssuer) -> String {
     };
     let (name, settings) = (issuer.name.escape_debug(), issuer.settings.clone().unwrap_or_default());
     format!(
-        "the issuer {name} is not restored, because {reason}; for `quorate issuer create`, its URL was {:?} and its \
-         audience {:?}",
-        settings.url, settings.audience
+        "the issuer {name} is not restored, because {reason}; for `quorate issuer create`, its URL was {:?}, its \
+         audience {:?} and its groups {:?}",
+        settings.url, settings.audience, settings.groups
     )
 }

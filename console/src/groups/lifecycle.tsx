@@ -50,7 +50,7 @@ function Retention(): VNode {
   const ms = number(caller.use()?.deleteRetentionMs);
   return ms ? (
     <p>
-      {t("The group can be undeleted until about {time}. After that, its data is lost.", {
+      {t("The group can be undeleted until about {time}. A tenant at its quota can lose it within seconds.", {
         time: timestamp(Date.now() + ms).replace(/:\d+$/, ""),
       })}
     </p>

@@ -445,8 +445,8 @@ export const zh: Record<string, string> = {
   "The driver plans no changes.": "调度器没有计划中的变更。",
   "The first key of the new range. Leave empty to move half of the data.": "新分片的第一个键。留空则迁移一半数据。",
   "The group already runs this version.": "该组已在运行此版本。",
-  "The group can be undeleted until about {time}. After that, its data is lost.":
-    "约在 {time} 之前可撤销删除，此后数据将丢失。",
+  "The group can be undeleted until about {time}. A tenant at its quota can lose it within seconds.":
+    "约在 {time} 之前可撤销删除。若租户已达配额，数据可能在数秒内丢失。",
   "The group has no earlier version.": "该组没有更早的版本。",
   "The group has no other running voter.": "该组没有其他运行中的投票成员。",
   "The group has no quorum, so this data may be stale.": "该组已失去多数派，数据可能已过期。",

@@ -245,7 +245,7 @@ node_config! {
     block_cache_bytes = 134_217_728 in 8 * MIB..=MIB * MIB => block_cache_bytes: usize, auto;
     /// Maximum commands in flight per `SubmitStream`.
     stream_in_flight_max = 1_024 in 1..=100_000 => stream_in_flight_max: usize, reloadable;
-    /// Maximum concurrent plugin uploads. Further uploads are refused.
+    /// Maximum concurrent uploads. Further plugins are refused, while restores and forks wait.
     uploads_max = 4 in 1..=64 => uploads_max: usize, reloadable;
     /// Maximum concurrent watches. Beyond it, only tenants below their fair share can open more.
     watchers_max = 1_024 in 1..=100_000 => watchers_max: usize, reloadable;

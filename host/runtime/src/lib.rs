@@ -95,8 +95,7 @@ pub use process_log::ProcessLog;
 pub use quorate_catalog::{Upgrade, UpgradeOutcome};
 pub use quorate_machine::WASMTIME_VERSION;
 pub use quorate_node::courier::{Call, CallResult};
-pub use quorate_node::quotas::RateExceeded;
-pub use quorate_node::quotas::RequestKind;
+pub use quorate_node::quotas::{RateExceeded, RequestKind, low_watermark};
 pub use quorate_node::watching::{
     EventId, GroupEvent, ShardedCursor, Topics, WatchCursor, WatchMessage, WatchSpec, WatchStart,
 };

@@ -27,10 +27,15 @@ impl CatalogState {
         command: &CatalogCommand,
     ) -> Result<CatalogReply, CatalogError> {
         check_text("the actor's name", &command.actor, ACTOR_BYTES_MAX)?;
-        // Look up the tenant first, because the change may delete the token that identifies it. Only commands
-        // with a requester record a tenant, because older nodes do not write the field.
+        // Look up the tenant first, because the change may delete the token that identifies it. Before level 18, only
+        // commands with a requester record a tenant, because older nodes do not write the field.
         let requester = command.requester.clone();
-        let tenant = requester.as_ref().map(|_| self.tenant_of(&command.change)).unwrap_or_default();
+        let tenant = match &command.change {
+            Change::Lifecycle(LifecycleChange::Evict(name)) if self.level >= Level::RELEASE_0_5 => {
+                name.tenant().to_owned()
+            }
+            change => requester.as_ref().map(|_| self.tenant_of(change)).unwrap_or_default(),
+        };
         let last_ids = (self.last_group_id, self.last_replica_id);
         let (reply, change) = match &command.change {
             Change::RegisterNode { node, address, engine_fingerprint, directory } => {

@@ -152,7 +152,7 @@ pub fn obstacle_remedy(obstacle: Obstacle, sender: &GroupName, destination: &str
         Obstacle::Throttled if matches!(parsed, Ok(Destination::Endpoint(_))) => {
             format!("Check the rate quotas with `quorate tenant describe {tenant}`. Raise them, or make fewer calls.")
         }
-        Obstacle::Paused => format!("Run `quorate group resume {receiver}`."),
+        Obstacle::Paused => format!("Run `quorate group resume {receiver}`. If its tenant is paused, resume that too."),
         Obstacle::Frozen => format!(
             "Find the cause with `quorate group logs {receiver}`, and then run `quorate group unfreeze {receiver}`."
         ),

@@ -1,7 +1,7 @@
 //! Receives the state of an imported group, and writes it on a background thread.
 
 use super::{Imports, invalid};
-use crate::{Deadline, RequestError};
+use crate::{Deadline, RequestError, quotas::SlotGuard};
 use bytes::Bytes;
 use quorate_catalog::{Change, Group, LifecycleChange, limits::IMPORT_STALL_MS_MAX};
 use quorate_node::importing::{check_tables_size, first_snapshot, imported_tables, state_limits};
@@ -22,6 +22,8 @@ use tokio::{sync::mpsc, task::JoinHandle, time::timeout};
 const QUEUED_CHUNKS_MAX: usize = 4;
 /// The time allowed for each catalog operation of an upload, which as a whole has no deadline.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The longest wait for one of the slots that imports share with uploads of plugins.
+const SLOT_TIMEOUT: Duration = Duration::from_mins(5);
 /// The time allowed for receiving the events and keys, during which the import is not renewed.
 const TABLES_TIMEOUT: Duration = Duration::from_millis(IMPORT_STALL_MS_MAX / 2);
 
@@ -67,7 +69,7 @@ impl StorageQuota {
             return Ok(());
         }
         let detail = format!(
-            "the state exceeds the {available} bytes that tenant {tenant} may still store; \
+            "the state of at least {bytes} bytes exceeds the {available} bytes that tenant {tenant} may still store; \
             deleted and replaced groups count until they are purged"
         );
         Err(RequestError::QuotaExceeded { quota: "stored_bytes".to_owned(), max: Some(max), detail })
@@ -89,14 +91,18 @@ impl Imports {
         tables_bytes: u64,
         tables: impl Future<Output = Result<Bytes, E>>,
     ) -> Result<StateUpload<'_>, E> {
-        let (permit, deadline) = (self.quotas.admit_upload(name.tenant())?, Deadline::after(STEP_TIMEOUT));
-        let group = self.find(&name, deadline).await?;
+        let group = self.find(&name, Deadline::after(STEP_TIMEOUT)).await?;
         if group.is_sharded() {
             return Err(RequestError::RangeRequired { name }.into());
         }
         let limits = state_limits(&self.cluster.catalog_state(), &group);
         let mut header =
             first_snapshot(&group, &limits, state_version, timers).map_err(|error| invalid(&name, &error))?;
+        let claim = self
+            .active_uploads
+            .claim(group.id)
+            .ok_or_else(|| invalid(&name, &"another upload is in progress"))?;
+        let (permit, deadline) = (self.wait_for_slot(name.tenant()).await?, Deadline::after(STEP_TIMEOUT));
         let expected = self.groups.execution_selector.state_version(group.code(), deadline).await?;
         if state_version != expected {
             return Err(invalid(
@@ -107,10 +113,6 @@ impl Imports {
         }
         // Start a new deadline, because compiling the plugin may have taken a long time.
         let deadline = Deadline::after(STEP_TIMEOUT);
-        let claim = self
-            .active_uploads
-            .claim(group.id)
-            .ok_or_else(|| invalid(&name, &"another upload is in progress"))?;
         let quota = self.storage_quota(&group.name, deadline).await?;
         if tables_bytes > 0 {
             self.catalog
@@ -184,6 +186,17 @@ impl Imports {
             Ok(())
         });
         Ok(StateUpload { imports: self, name, chunks, writer, bytes: 0, retained_bytes, quota })
+    }
+
+    /// Waits instead of refusing, because a client cannot repeat a stream that it has begun to send.
+    async fn wait_for_slot(&self, tenant: &str) -> Result<SlotGuard, RequestError> {
+        let deadline = Deadline::after(SLOT_TIMEOUT);
+        loop {
+            let slot = self.quotas.admit_upload(tenant);
+            if slot.is_ok() || !deadline.wait_for_next_poll().await {
+                return slot;
+            }
+        }
     }
 
     async fn decode_tables(&self, group: &Group, index: u64, encoded: Bytes) -> Result<Tables, RequestError> {

@@ -1,6 +1,7 @@
 //! Implements `quorate tenant`, which creates, inspects, changes and deletes tenants.
 
 mod grants;
+pub(super) mod purges;
 mod quota;
 
 use super::{
@@ -28,7 +29,7 @@ pub(crate) enum TenantCommand {
     List(TenantListArguments),
     /// Show a tenant's usage and quotas.
     Describe(TenantArguments),
-    /// Set a tenant's quotas and rate limits. Existing groups and data are kept.
+    /// Set a tenant's quotas and rate limits. Groups in service keep their data, but deleted ones can be purged.
     Quota(TenantQuotaArguments),
     /// Allow all tenants to run this tenant's plugins.
     Share(TenantShareArguments),
@@ -105,7 +106,7 @@ pub(super) async fn run(command: TenantCommand, output: Output) -> Result<Exit, 
         TenantCommand::Describe(arguments) => {
             let client = server::client(&arguments.server, ClientConfig::default())?;
             return output
-                .print(&TenantReport::from(find_tenant(&client, &arguments.name).await?))
+                .print(&TenantReport::from(find_tenant(&client, arguments.name.as_str()).await?))
                 .map(|()| Exit::Success);
         }
         TenantCommand::Delete(arguments) => return delete(&arguments, output).await,
@@ -132,8 +133,8 @@ fn count(count: u64) -> String {
     count.to_string()
 }
 
-async fn find_tenant(client: &Client, name: &TenantName) -> Result<Tenant, Failure> {
-    let tenant = client.list_tenants(Some(name.as_str())).await?.into_iter().next();
+pub(super) async fn find_tenant(client: &Client, name: &str) -> Result<Tenant, Failure> {
+    let tenant = client.list_tenants(Some(name)).await?.into_iter().next();
     tenant.ok_or_else(|| {
         Failure::new(reason::TENANT_NOT_FOUND, format!("tenant {name} not found"))
             .remedy("list the tenants with `quorate tenant list`, or create it with `quorate tenant create`")
@@ -143,7 +144,7 @@ async fn find_tenant(client: &Client, name: &TenantName) -> Result<Tenant, Failu
 async fn delete(arguments: &TenantDeleteArguments, output: Output) -> Result<Exit, Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let name = &arguments.name;
-    find_tenant(&client, name).await?;
+    find_tenant(&client, name.as_str()).await?;
     let groups = client.list_all_groups(Some(name.as_str())).await?.into_iter().map(|group| group.name);
     let plugins = client.list_plugins(Some(name.as_str())).await?.into_iter().map(|plugin| plugin.reference);
     let tokens = client.list_tokens(Some(name.as_str())).await?.into_iter().map(|token| token.id);

@@ -28,6 +28,11 @@ impl CommandChanges {
     }
 }
 
+/// Whether `new` may reject messages that `old` accepts.
+pub(crate) fn breaks_commands(old: &Description, new: Option<&Description>) -> bool {
+    CommandChanges::between(Some(old), new).breaks
+}
+
 fn only_commands(description: &Description) -> Description {
     let mut description = description.clone();
     description.methods.retain(|method| method.kind == MethodKind::Command);

@@ -11,6 +11,7 @@ use crate::cli::{
     output::{Output, Report, note},
     report::time,
     server,
+    tenants::{find_tenant, purges},
 };
 use clap::{Args, Subcommand};
 use quorate_client::{Client, ClientConfig, Group};
@@ -72,14 +73,20 @@ async fn delete(arguments: &DeleteArguments, output: Output) -> Result<(), Failu
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let (name, purge) = (arguments.name.to_string(), arguments.purge);
     // A deleted group's outbox cannot be read. A broken one must not prevent the deletion.
-    let outbox = if is_in_scope(&client, &arguments.name).await? {
-        pending::outbox(&client, &name).await.ok()
+    let (outbox, tenant) = if is_in_scope(&client, &arguments.name).await? {
+        let (outbox, tenant) =
+            tokio::join!(pending::outbox(&client, &name), find_tenant(&client, arguments.name.tenant()));
+        (outbox.ok(), tenant.ok())
     } else {
-        None
+        (None, None)
     };
     let deleted = client.delete_group_with(DeleteGroupRequest { name: name.clone(), purge }).await?;
     let retained_until_ms = Some(deleted.retained_until_ms).filter(|until_ms| *until_ms > 0);
-    let mut warnings = Vec::new();
+    let tenant = retained_until_ms.and(tenant);
+    let mut warnings =
+        Vec::from_iter(tenant.as_ref().and_then(|tenant| purges::storage_warning(tenant, &name)));
+    let quotas = tenant.and_then(|tenant| tenant.quotas).unwrap_or_default();
+    let has_quota = quotas.stored_bytes_max.or(quotas.groups_max).is_some();
     if arguments.name.detached_id().is_none() {
         let fate =
             if retained_until_ms.is_some() { "resumes only if you undelete the group" } else { "has ended" };
@@ -102,7 +109,7 @@ async fn delete(arguments: &DeleteArguments, output: Output) -> Result<(), Failu
     for warning in warnings.iter().filter(|_| !output.is_json()) {
         note(&format!("warning: {warning}"));
     }
-    output.print(&Deleted { name, id: deleted.id, retained_until_ms, warnings })
+    output.print(&Deleted { name, id: deleted.id, retained_until_ms, warnings, has_quota })
 }
 
 /// Whether the caller's token covers the group's tenant. Asking about another adds a denied request to the audit log.
@@ -182,14 +189,17 @@ struct Deleted {
     retained_until_ms: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
+    #[serde(skip)]
+    has_quota: bool,
 }
 
 impl Report for Deleted {
     fn human(&self) -> String {
         let Self { name, id, retained_until_ms, .. } = self;
+        let or_quota = if self.has_quota { " or until its tenant reaches a quota" } else { "" };
         match retained_until_ms.map(time) {
             Some(until) => format!(
-                "deleted group {name} (ID {id})\nuntil {until}, undo this with `quorate group undelete {name}`"
+                "deleted group {name} (ID {id})\nuntil {until}{or_quota}, undo this with `quorate group undelete {name}`"
             ),
             None => format!("deleted group {name} (ID {id}) and all its data"),
         }

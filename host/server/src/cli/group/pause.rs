@@ -3,8 +3,9 @@
 use super::GroupNameArguments;
 use crate::cli::{
     failure::Failure,
-    output::{Output, Report},
+    output::{Output, Report, note},
     server,
+    tenants::find_tenant,
 };
 use clap::Subcommand;
 use quorate_client::ClientConfig;
@@ -26,6 +27,10 @@ pub(super) async fn run(command: PauseCommand, output: Output) -> Result<(), Fai
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let name = arguments.name.to_string();
     client.pause_group(&name, paused).await?;
+    let tenant = arguments.name.tenant();
+    if !paused && find_tenant(&client, tenant).await.is_ok_and(|tenant| tenant.paused) {
+        note(&format!("warning: tenant {tenant} is still paused; run `quorate tenant resume {tenant}`"));
+    }
     output.print(&PauseReport { name, paused })
 }
 

@@ -1,7 +1,8 @@
 //! Refuses an upgrade or a rollback to a version that cannot run the group's pending calls.
 
-use super::pending;
+use super::pending::{self, TenantOutboxes};
 use crate::cli::{
+    application::order::breaks_commands,
     failure::Failure,
     output::{count, note},
     typed::{compatibility, pending::PendingCalls},
@@ -47,7 +48,7 @@ pub(super) async fn check(
 }
 
 /// Describes each breaking change that affects a pending call. A pending message only causes a warning, because its
-/// callback is unknown, and a busy sender always has one.
+/// command and callback are unknown, and a busy sender always has one.
 async fn stranded(
     client: &Client,
     name: &GroupName,
@@ -74,16 +75,19 @@ async fn stranded(
     } else {
         running.extend(compatibility::running(client, name).await?);
     }
-    if running.iter().all(|old| old.scheduled.is_empty()) {
+    if running.is_empty() {
         return Ok(Vec::new());
     }
-    // A message becomes a call when its outcome arrives, so this order misses none.
-    let outbox = pending::outbox(client, &group.name).await?;
-    let may_have_messages = !outbox.backlogs.is_empty() || !outbox.missing.is_empty() || outbox.resharding;
-    let mut scan = PendingCalls::new(client, name, None);
-    let mut page = scan.next_page().await?;
+    let inbound = TenantOutboxes::read(client, name.tenant()).await.waiting_for(name);
+    let (mut scan, mut page, mut may_have_messages) = (PendingCalls::new(client, name, None), None, false);
+    if running.iter().any(|old| !old.scheduled.is_empty()) {
+        // A message becomes a call when its outcome arrives, so this order misses none.
+        let outbox = pending::outbox(client, &group.name).await?;
+        may_have_messages = !outbox.backlogs.is_empty() || !outbox.missing.is_empty() || outbox.resharding;
+        page = scan.next_page().await?;
+    }
     // Describing the other version compiles it, which is slow.
-    if !may_have_messages && page.is_none() {
+    if !may_have_messages && page.is_none() && inbound.is_empty() {
         return Ok(Vec::new());
     }
     let target = match target {
@@ -92,6 +96,13 @@ async fn stranded(
     };
     let Some(target) = target else { return Ok(Vec::new()) };
     let new = compatibility::candidate(client, name, &target).await?;
+    if running.iter().any(|old| breaks_commands(old, new.as_ref())) {
+        for waiting in inbound {
+            note(&format!(
+                "warning: {waiting}, which {target} may reject, because it removes or changes commands"
+            ));
+        }
+    }
     let broken: BTreeMap<_, _> = running
         .iter()
         .flat_map(|old| broken_scheduled_methods(old, new.as_ref()))

@@ -59,7 +59,7 @@ impl Report for CallsReport {
         if self.calls.is_empty() {
             return summary;
         }
-        let mut rows = table(&["ROUTING KEY", "ID", "METHOD", "ATTEMPTS", "FAILING SINCE", "DUE"]);
+        let mut rows = table(&["ROUTING KEY", "ID", "METHOD", "ATTEMPTS", "FAILING SINCE AT LEAST", "DUE"]);
         for call in &self.calls {
             let [key, id, method] = [&call.routing_key, &call.id, &call.method].map(|text| printable(text));
             let since = call.failing_since_ms.map(time).unwrap_or_default();

@@ -1,16 +1,16 @@
 //! Implements `quorate tenant quota`, which sets and removes a tenant's quotas.
 
-use super::{TenantReport, find_tenant};
+use super::{TenantReport, find_tenant, purges};
 use crate::cli::{
     arguments::ServerArguments,
     exit::Exit,
     failure::Failure,
     limits,
-    output::{Output, Report},
+    output::{Output, Report, note},
     server,
 };
 use clap::Args;
-use quorate_client::{ChangeTenantRequest, ClientConfig, LimitMax, Quotas};
+use quorate_client::{ChangeTenantRequest, ClientConfig, LimitMax, Quotas, Tenant};
 use quorate_proto::reason;
 use quorate_types::TenantName;
 use serde::Serialize;
@@ -144,7 +144,9 @@ impl TenantQuotaArguments {
 pub(super) async fn run(arguments: &TenantQuotaArguments, output: Output) -> Result<Exit, Failure> {
     let requested = arguments.requested_quotas()?;
     let client = server::client(&arguments.server, ClientConfig::default())?;
-    let before = to_values(find_tenant(&client, &arguments.name).await?.quotas.unwrap_or_default());
+    let previous = find_tenant(&client, arguments.name.as_str()).await?;
+    let deleted = purges::deleted_groups(&client, &previous.name).await;
+    let before = to_values(previous.quotas.clone().unwrap_or_default());
     let keeps_others = arguments.update || !arguments.remove.is_empty();
     let unnamed = before.into_iter().filter(|(name, _)| !requested.contains_key(name));
     let (mut after, removed_quotas): (QuotaValues, QuotaValues) =
@@ -155,8 +157,14 @@ pub(super) async fn run(arguments: &TenantQuotaArguments, output: Output) -> Res
         quotas: Some(to_quotas(after)),
         ..Default::default()
     };
-    let tenant = client.change_tenant(request).await?.into();
-    output.print(&QuotaReport { tenant, removed_quotas, keeps_others }).map(|()| Exit::Success)
+    let tenant = client.change_tenant(request).await?;
+    let with_usage = Tenant { quotas: tenant.quotas.clone(), ..previous };
+    if !deleted.is_empty()
+        && let Some(warning) = purges::storage_warning(&with_usage, &deleted.join(", "))
+    {
+        note(&format!("warning: {warning}"));
+    }
+    output.print(&QuotaReport { tenant: tenant.into(), removed_quotas, keeps_others }).map(|()| Exit::Success)
 }
 
 #[derive(Debug, Serialize)]

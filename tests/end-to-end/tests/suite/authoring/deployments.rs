@@ -2,7 +2,7 @@
 
 use super::applications::{FILE, assert_refused, plugin, run, save};
 use quorate_client::ClientConfig;
-use quorate_end_to_end::{Cluster, DevLoop, Settings, quorate_in, skip_if_unbuildable, wait};
+use quorate_end_to_end::{Cluster, DevLoop, Settings, component, quorate_in, skip_if_unbuildable, wait};
 use serde_json::{Value, json};
 use std::{fs, net::TcpListener, path::Path, process::Command};
 
@@ -97,6 +97,18 @@ async fn receiver_loses_commands_only_after_its_pending_messages() {
     let resumed = deploy();
     assert_eq!(resumed.code, 0, "{resumed:?}");
     assert_eq!(json(&cluster, "group outbox shop/payouts")["backlogs"], json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn manual_upgrade_warns_that_it_may_reject_pending_messages() {
+    let cluster = deployed("", ["bank", "probe-rust"]).await;
+    hold_transfer(&cluster, "shop/payouts", "wallets");
+    json(&cluster, &format!("plugin upload shop/other@1 {}", component("second-kv").display()));
+    let upgraded = run(&cluster, "group upgrade shop/wallets shop/other@1");
+    assert!(
+        upgraded.stderr.contains("1 pending message to shop/wallets, which shop/other@1 may reject"),
+        "{upgraded:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,8 +1,9 @@
 //! Tests that a node validates the state that a client imports.
 
 use super::Fixture;
-use quorate_client::{Client, ClientError};
-use quorate_end_to_end::wait;
+use futures::future::try_join_all;
+use quorate_client::{Client, ClientError, StateUpload};
+use quorate_end_to_end::{Settings, wait};
 use quorate_proto::v1::{
     BeginImportRequest, CreateGroupRequest, GroupLimits, GroupSource, ImportedTimer, UploadStateHeader,
 };
@@ -197,4 +198,23 @@ async fn concurrent_imports_cannot_share_the_same_free_storage() {
         results.push(import.await.err().map(|error| error.reason.clone()));
     }
     assert_eq!(results, [None, Some("QUOTA_EXCEEDED".to_owned())]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn import_waits_for_an_upload_slot() {
+    let configuration = "[limits]\nuploads_max = 1\n".to_owned();
+    let fixture = Fixture::start_with(Settings { nodes: 1, configuration, ..Settings::default() })
+        .await
+        .with_groups()
+        .await;
+    fixture.cluster.create("other", "kv").await;
+    let client = Client::connect(fixture.cluster.addresses()).await.expect("a client");
+    let mut uploads = Vec::new();
+    for group in ["test/pairs", "test/other"] {
+        let (address, header) = begin_import(&fixture, &client, group).await.expect("an import");
+        uploads.push(client.upload_state_at(address, header).await.expect("an upload"));
+    }
+    // The node receives both headers meanwhile.
+    fixture.ok("group list");
+    try_join_all(uploads.into_iter().map(StateUpload::finish)).await.expect("both get the slot");
 }

@@ -14,6 +14,20 @@ async fn tenant() -> Fixture {
     fixture
 }
 
+async fn await_usage(fixture: &Fixture) {
+    let client = fixture.cluster.client(ClientConfig::default()).expect("a client");
+    wait::until("the usage is reported", async || {
+        let bytes = client.list_tenants(None).await.map_err(|error| error.to_string())?[0].stored_bytes;
+        (bytes >= Some(GROUP_BYTES)).then_some(()).ok_or(format!("{bytes:?}"))
+    })
+    .await;
+}
+
+/// Returns the first command that a message suggests.
+fn suggested(message: &str) -> String {
+    message.split('`').nth(1).expect("a remedy").trim_start_matches("quorate ").to_owned()
+}
+
 fn fill(fixture: &Fixture, group: &str) {
     let value: String = (0..GROUP_BYTES).map(|_| 'x').collect();
     fixture.ok(&format!("submit test/{group} 'put large {value}'"));
@@ -24,16 +38,11 @@ async fn tenant_is_replaced_only_if_all_groups_fit() {
     let fixture = tenant().await;
     fill(&fixture, "pairs");
     fixture.ok("backup create ARCHIVE --tenant test");
-    let client = fixture.cluster.client(ClientConfig::default()).expect("a client");
-    wait::until("the usage is reported", async || {
-        let bytes = client.list_tenants(None).await.map_err(|error| error.to_string())?[0].stored_bytes;
-        (bytes >= Some(GROUP_BYTES)).then_some(()).ok_or(format!("{bytes:?}"))
-    })
-    .await;
+    await_usage(&fixture).await;
     let refusal = |restore: &str| {
         let error = fixture.fails(restore, reason::QUOTA_EXCEEDED);
         assert_eq!(fixture.json("group describe test/count")["id"], 2, "{error}");
-        error.split('`').nth(1).expect("a remedy").trim_start_matches("quorate ").to_owned()
+        suggested(&error)
     };
     let restore = "backup restore ARCHIVE --tenant test --replace";
     fixture.ok("tenant quota test --update --groups 1 --limit timers_max=5");
@@ -69,4 +78,39 @@ async fn undelete_is_refused_only_if_the_quota_has_no_room() {
     for command in ["delete test/pairs", "delete test/other", "undelete test/pairs", "undelete test/other"] {
         fixture.ok(&format!("group {command}"));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refused_fork_names_a_quota_that_suffices() {
+    let fixture = tenant().await;
+    fill(&fixture, "pairs");
+    await_usage(&fixture).await;
+    let fork = "group fork test/pairs test/copy";
+    fixture.ok(&suggested(&fixture.fails(fork, reason::QUOTA_EXCEEDED)));
+    fixture.ok(fork);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn early_purge_is_announced_and_audited() {
+    let (lower, delete) = ("tenant quota test --stored-bytes 20000", "group delete test/pairs");
+    for [first, second] in [[lower, delete], [delete, lower]] {
+        let fixture = tenant().await;
+        fill(&fixture, "pairs");
+        await_usage(&fixture).await;
+        let warned =
+            [first, second].map(|line| fixture.run(line).stderr.contains("can be purged within seconds"));
+        assert_eq!(warned, [false, true], "{second}");
+        wait::until("the tenant's audit log has the purge", async || {
+            let log = fixture.ok("audit list --tenant test");
+            if log.contains("purged") { Ok(()) } else { Err(log) }
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn resuming_a_group_names_its_paused_tenant() {
+    let fixture = tenant().await;
+    fixture.ok("tenant pause test");
+    assert_eq!(suggested(&fixture.run("group resume test/pairs").stderr), "tenant resume test");
 }
