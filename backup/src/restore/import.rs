@@ -64,19 +64,22 @@ impl<'a> Import<'a> {
     pub(super) async fn upload(
         &mut self,
         tables: Bytes,
-        state: ImportableState,
+        mut state: ImportableState,
     ) -> Result<String, BackupError> {
-        let (tables_bytes, estimate) = (tables.len() as u64, state.bytes_estimate);
-        match self.send(tables, state).await {
-            Ok(address) => Ok(address),
-            Err(error) => {
-                let bytes = tables_bytes.saturating_add(estimate.max(self.state_bytes));
-                Err(explain_refusal(self.client, &self.name, bytes, error).await)
+        let tables_bytes = tables.len() as u64;
+        match self.send(tables, &mut state).await {
+            Err(error) if error.reason == reason::QUOTA_EXCEEDED => {
+                // The estimate is the size of the base, which the replayed log may have multiplied.
+                while let Ok(Some(chunk)) = state.next_chunk().await {
+                    self.state_bytes += chunk.len() as u64;
+                }
+                Err(explain_refusal(self.client, &self.name, tables_bytes + self.state_bytes, error).await)
             }
+            sent => sent,
         }
     }
 
-    async fn send(&mut self, tables: Bytes, mut state: ImportableState) -> Result<String, BackupError> {
+    async fn send(&mut self, tables: Bytes, state: &mut ImportableState) -> Result<String, BackupError> {
         let address = self.address().await?;
         let tables_bytes = tables.len() as u64;
         let header = UploadStateHeader {
@@ -95,8 +98,8 @@ impl<'a> Import<'a> {
         task.advance(tables_bytes);
         while let Some(chunk) = state.next_chunk().await? {
             let bytes = chunk.len() as u64;
-            upload.send(chunk).await?;
             self.state_bytes += bytes;
+            upload.send(chunk).await?;
             task.advance(bytes);
         }
         upload.finish().await?;

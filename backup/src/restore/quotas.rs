@@ -5,7 +5,7 @@
 use super::{Restorer, group::GroupPlan, retained, selection::Selection};
 use crate::{BackupError, Result, archive::Archive, limits};
 use quorate_client::{Client, Group, Quotas, Tenant};
-use quorate_proto::{errors, reason};
+use quorate_proto::errors;
 use quorate_types::GroupLimits;
 use std::collections::HashMap;
 
@@ -87,16 +87,13 @@ fn storage_remedy(tenant: &str, needed_bytes: u64) -> String {
     )
 }
 
-/// Names a sufficient quota if the storage quota has refused `bytes` for `group`. The node sees only a part of them.
+/// Names a sufficient quota after the storage quota has refused `bytes` for `group`. The node sees only a part of them.
 pub(super) async fn explain_refusal(
     client: &Client,
     group: &str,
     bytes: u64,
     error: BackupError,
 ) -> BackupError {
-    if error.reason != reason::QUOTA_EXCEEDED {
-        return error;
-    }
     match client.list_tenants(group.split('/').next()).await.unwrap_or_default().first() {
         Some(Tenant { name, stored_bytes: Some(used), .. }) => {
             error.with_remedy(storage_remedy(name, used.saturating_add(bytes)))

@@ -8,6 +8,7 @@ use super::{
     group::{GroupPlan, rollback_warning},
     import::{Import, require_group},
     plugins::Plugins,
+    quotas::explain_refusal,
     selection::RangePoints,
 };
 use crate::{
@@ -17,7 +18,7 @@ use crate::{
     replay::ImportableState,
 };
 use quorate_proto::{
-    errors,
+    errors, reason,
     v1::{BeginShardedImportRequest, Bounds, ImportedRange},
 };
 use std::collections::BTreeSet;
@@ -36,8 +37,18 @@ impl Restorer {
         restored.ranges_until_ms = Some(points.time_ms);
 
         // Not cancellable: only the response names the group that an abort must delete.
-        let previous = request.previous_plugins.clone();
-        let response = self.client.begin_sharded_import(request).await?;
+        let (previous, bytes) = (request.previous_plugins.clone(), request.state_bytes);
+        let response = match self.client.begin_sharded_import(request).await {
+            Err(error)
+                if error
+                    .metadata
+                    .get(reason::metadata::QUOTA)
+                    .is_some_and(|quota| quota == "stored_bytes") =>
+            {
+                return Err(explain_refusal(&self.client, &plan.name.to_string(), bytes, error.into()).await);
+            }
+            response => response?,
+        };
         restored.warnings.extend(rollback_warning(&previous, &response.previous_plugins));
         let mut group_import = Import::new(&self.client, &self.progress, require_group(response.group)?);
         let transfer = async {

@@ -45,8 +45,14 @@ impl ReplicaUsage {
     }
 
     fn outdated_bytes(&self) -> u64 {
-        let is_unknown = !self.has_caught_up() || (self.size.is_outdated && self.size.follows_entries);
-        if is_unknown { self.stored_bytes() } else { 0 }
+        if !self.has_caught_up() || (self.size.is_outdated && self.size.follows_entries) {
+            self.stored_bytes()
+        } else if self.size.follows_entries {
+            self.size.unverified_bytes.min(self.stored_bytes())
+        } else {
+            // A memory machine's count is that of a checkpoint, and includes no estimate.
+            0
+        }
     }
 
     /// Whether a timer entry would free storage. Retained events and idempotency keys expire only when an entry is
@@ -140,6 +146,8 @@ impl TenantState {
         let unshared = StoredBytes { counted: self.metered_bytes, ..local };
         let mut stored = share.map_or(unshared, |share| share.stored);
         stored.counted = stored.counted.max(local.counted);
+        // A leader of release 0.4.0 does not return this field.
+        stored.outdated = stored.outdated.max(local.outdated);
         let mut storage = self.storage.check(stored, max);
         let known_bytes =
             self.metered_bytes.max(local.counted).max(self.storage.confirmed_bytes()).min(stored.counted);
@@ -209,7 +217,7 @@ impl QuotaEnforcer {
         let (elapsed, mut usage) =
             (now.saturating_sub(mem::replace(&mut self.reported_at, now)), UsageByTenant::new());
         for (name, tenant) in tenants {
-            tenant.meter.pay_installment();
+            tenant.meter.pay_installment(now);
             let rates = tenant.meter.take_usage(elapsed);
             let Some(record) = catalog.access().tenant(name) else { continue };
             self.tenants.entry(record.name.clone()).or_default().metered_bytes = tenant.meter.stored_bytes();

@@ -228,7 +228,7 @@ impl Limiter {
         if let Some(user) = caller.filter(|caller| caller.is_user()) {
             let mut users = self.meter.users();
             users.charge(now(), user, (RequestKind::Query, request.len()), call, fuel);
-            fuel = users.defer(fuel, self.meter.rates_max().fuel);
+            fuel = users.defer(fuel, self.meter.local_fuel_rate());
         }
         self.meter.record_usage(Traffic::Client, 0, fuel);
     }
@@ -259,7 +259,7 @@ impl Limiter {
                 if matches!(command, Command::ApplyKeyed(_)) {
                     users.charge_key(now, user, call);
                 }
-                spent = users.defer(spent, self.meter.rates_max().fuel);
+                spent = users.defer(spent, self.meter.local_fuel_rate());
             }
             let (_, count, fuel) = &mut usage[command.map_or(Traffic::Plugin, traffic_of) as usize];
             (*count, *fuel) = (*count + 1, fuel.saturating_add(spent));

@@ -115,6 +115,11 @@ impl Meter {
         Rates { commands: limit(&self.cluster_limits.commands), fuel: limit(&self.cluster_limits.fuel) }
     }
 
+    /// Returns this node's share of the fuel quota.
+    pub(super) fn local_fuel_rate(&self) -> Option<u64> {
+        self.buckets.fuel.rate()
+    }
+
     pub(super) fn set_storage_limit(&self, bytes_max: Option<u64>) {
         self.stored_bytes_max.store(bytes_max.unwrap_or(u64::MAX), Relaxed);
     }
@@ -188,8 +193,8 @@ impl Meter {
     }
 
     /// Charges one second's part of the fuel that end users have spent in advance.
-    pub(super) fn pay_installment(&self) {
-        let fuel = self.users().take_installment(self.rates_max().fuel);
+    pub(super) fn pay_installment(&self, now: Duration) {
+        let fuel = self.users().take_installment(self.local_fuel_rate(), self.buckets.fuel.available(now));
         self.record_usage(Traffic::Client, 0, fuel);
     }
 

@@ -70,6 +70,17 @@ impl TokenBucket {
         self.rate.store(rate.map_or(UNLIMITED, |rate| rate.clamp(1, UNLIMITED - 1)), Relaxed);
     }
 
+    pub(super) fn rate(&self) -> Option<u64> {
+        Some(self.rate.load(Relaxed)).filter(|rate| *rate != UNLIMITED)
+    }
+
+    /// Returns the tokens that nobody has used.
+    pub(super) fn available(&self, now: Duration) -> u64 {
+        let Some(rate) = self.rate() else { return UNLIMITED };
+        self.refill(rate, now);
+        u64::try_from(self.balance.load(Relaxed) / UNITS_PER_TOKEN).unwrap_or(0)
+    }
+
     /// Checks whether a request may be admitted now. `now` is called only if there is a limit.
     ///
     /// # Errors

@@ -175,16 +175,16 @@ impl UserBudgets {
         self.budgets.values_mut().for_each(|budget| budget.update_rates(now, meter));
     }
 
-    /// Returns the part of a user's `fuel` that a tenant with this quota pays now, and defers the rest.
-    pub(super) fn defer(&mut self, fuel: u64, quota: Option<u64>) -> u64 {
-        let deferred = fuel.saturating_sub(share(quota)).min(DEFERRED_FUEL_MAX - self.deferred_fuel);
+    /// Returns the part of a user's `fuel` that the tenant pays now, and defers the rest.
+    pub(super) fn defer(&mut self, fuel: u64, local_rate: Option<u64>) -> u64 {
+        let deferred = fuel.saturating_sub(share(local_rate)).min(DEFERRED_FUEL_MAX - self.deferred_fuel);
         self.deferred_fuel += deferred;
         fuel - deferred
     }
 
-    /// Returns the deferred fuel that the tenant pays in this second.
-    pub(super) fn take_installment(&mut self, quota: Option<u64>) -> u64 {
-        let installment = self.deferred_fuel.min(share(quota));
+    /// Returns the deferred fuel that the tenant pays in this second: one user's share, or half of what is unused.
+    pub(super) fn take_installment(&mut self, local_rate: Option<u64>, unused_fuel: u64) -> u64 {
+        let installment = self.deferred_fuel.min(share(local_rate).max(unused_fuel / 2));
         self.deferred_fuel -= installment;
         installment
     }

@@ -22,8 +22,8 @@ use tokio::{sync::mpsc, task::JoinHandle, time::timeout};
 const QUEUED_CHUNKS_MAX: usize = 4;
 /// The time allowed for each catalog operation of an upload, which as a whole has no deadline.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
-/// The longest wait for one of the slots that imports share with uploads of plugins.
-const SLOT_TIMEOUT: Duration = Duration::from_mins(5);
+/// The longest wait for one of the slots that imports share with uploads of plugins. Clients wait five minutes.
+const SLOT_TIMEOUT: Duration = Duration::from_mins(4);
 /// The time allowed for receiving the events and keys, during which the import is not renewed.
 const TABLES_TIMEOUT: Duration = Duration::from_millis(IMPORT_STALL_MS_MAX / 2);
 

@@ -114,7 +114,7 @@ fn higher_quota_shortens_a_debt_and_a_lower_one_does_not_extend_it() {
 #[test]
 fn tenant_pays_for_a_costly_user_in_installments_that_leave_room_for_others() {
     let (meter, quota) = (Arc::<Meter>::default(), Rates { commands: None, fuel: Some(2_000_000) });
-    meter.set_rate_limits(quota, quota);
+    meter.set_rate_limits(Rates { fuel: Some(20_000_000), ..quota }, quota);
     let limiter = Limiter::new(meter.clone(), MachineKind::Store);
     let call = Call { fuel: 160_000_000, ..Call::from_outcome(Outcome::Reply("".into())) };
     let query = |name: &str, now| {
@@ -123,9 +123,9 @@ fn tenant_pays_for_a_costly_user_in_installments_that_leave_room_for_others() {
         Some(())
     };
     query("ada", START).unwrap();
-    for seconds in 0..400 {
+    for seconds in 0..200 {
         assert_eq!(limiter.admit_query(|| START + Duration::from_secs(seconds)), Ok(()));
-        meter.pay_installment();
+        meter.pay_installment(START + Duration::from_secs(seconds));
     }
     assert_eq!(meter.take_usage(Duration::from_secs(1)).fuel.used, call.fuel);
     let crowd =

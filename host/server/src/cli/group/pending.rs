@@ -50,6 +50,10 @@ pub(crate) struct TenantOutboxes {
 
 impl TenantOutboxes {
     pub(crate) async fn read(client: &Client, tenant: &str) -> Self {
+        Self::read_within(client, tenant, client.config().deadline).await
+    }
+
+    pub(super) async fn read_within(client: &Client, tenant: &str, timeout: Duration) -> Self {
         let Ok(groups) = client.list_groups(Some(tenant)).await else {
             return Self { outboxes: Vec::new(), is_complete: false };
         };
@@ -57,11 +61,12 @@ impl TenantOutboxes {
         let read: Vec<_> = stream::iter(groups)
             .take(SEARCHED_GROUPS_MAX)
             .map(|group| async move { outbox(client, &group.name).await.map(|outbox| (group.name, outbox)) })
-            .buffered(CONCURRENT_CALLS_MAX)
-            .take_until(sleep(client.config().deadline))
+            .buffer_unordered(CONCURRENT_CALLS_MAX)
+            .take_until(sleep(timeout))
             .collect()
             .await;
-        let outboxes: Vec<_> = read.into_iter().flatten().collect();
+        let mut outboxes: Vec<_> = read.into_iter().flatten().collect();
+        outboxes.sort_by(|(left, _), (right, _)| left.cmp(right));
         let is_complete = outboxes.iter().filter(|(_, outbox)| outbox.missing.is_empty()).count() == total;
         Self { outboxes, is_complete }
     }

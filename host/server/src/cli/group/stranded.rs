@@ -13,6 +13,9 @@ use quorate_schema::{MethodKind, broken_scheduled_methods};
 use quorate_types::{GroupName, PluginReference};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Other groups get `1 / SEARCH_TIME_DIVISOR` of the timeout, so that a broken one does not hold up a rollback.
+const SEARCH_TIME_DIVISOR: u32 = 5;
+
 /// Checks an upgrade to `target`, or without one, a rollback. If the check itself fails, it only warns, because the
 /// change may be what repairs the group. For the same reason, it skips a single range.
 pub(super) async fn check(
@@ -78,7 +81,11 @@ async fn stranded(
     if running.is_empty() {
         return Ok(Vec::new());
     }
-    let inbound = TenantOutboxes::read(client, name.tenant()).await.waiting_for(name);
+    let others =
+        TenantOutboxes::read_within(client, name.tenant(), client.config().deadline / SEARCH_TIME_DIVISOR)
+            .await;
+    let mut inbound = others.waiting_for(name);
+    inbound.extend((!others.is_complete).then(|| format!("unchecked groups may have messages to {name}")));
     let (mut scan, mut page, mut may_have_messages) = (PendingCalls::new(client, name, None), None, false);
     if running.iter().any(|old| !old.scheduled.is_empty()) {
         // A message becomes a call when its outcome arrives, so this order misses none.

@@ -82,12 +82,17 @@ async fn undelete_is_refused_only_if_the_quota_has_no_room() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn refused_fork_names_a_quota_that_suffices() {
-    let fixture = tenant().await;
-    fill(&fixture, "pairs");
-    await_usage(&fixture).await;
-    let fork = "group fork test/pairs test/copy";
-    fixture.ok(&suggested(&fixture.fails(fork, reason::QUOTA_EXCEEDED)));
-    fixture.ok(fork);
+    for is_sharded in [false, true] {
+        let fixture = tenant().await;
+        fill(&fixture, "pairs");
+        if is_sharded {
+            fixture.ok("group shard test/pairs");
+        }
+        await_usage(&fixture).await;
+        let fork = "group fork test/pairs test/copy";
+        fixture.ok(&suggested(&fixture.fails(fork, reason::QUOTA_EXCEEDED)));
+        fixture.ok(fork);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
