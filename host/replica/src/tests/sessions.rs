@@ -326,15 +326,19 @@ fn session_operations_change_the_digest() {
 
 #[test]
 fn sessions_of_a_full_group_stop_caching_large_replies_from_level_18() {
-    for (kind, covers_messages) in KINDS.into_iter().flat_map(|kind| [(kind, false), (kind, true)]) {
+    let cases = |kind| [(kind, false, 1), (kind, false, 4), (kind, true, 1), (kind, true, 4)];
+    for (kind, covers_messages, commands_per_entry) in KINDS.into_iter().flat_map(cases) {
         let mut host = Host::with_limits(kind, &[("reply_bytes_max", 600_000)]);
         // The command stores a pair when it first runs.
         host.apply_one("reply 1");
         host.append(EntryBody::Order { time_ms: 7, order: Order::Full { bytes: 0, covers_messages } });
         let commands = ["reply 600000", "reply 600000", "reply 600000", "reply 10"]
             .map(|command| ticketed(open(&mut host), 1, command));
-        let refused: Vec<_> =
-            apply(&mut host, &commands).commands.iter().map(|call| call.outcome == Outcome::Full).collect();
+        let refused: Vec<_> = commands
+            .chunks(commands_per_entry)
+            .flat_map(|entry| apply(&mut host, entry).commands)
+            .map(|call| call.outcome == Outcome::Full)
+            .collect();
         assert_eq!(refused, [false, false, covers_messages, false]);
     }
 }
