@@ -59,8 +59,10 @@ impl Restorer {
         let plan = self.cancellable(self.plan_group(archive, selector, name)).await?;
         self.cancellable(self.check_target(&plan.name)).await?;
         let warning = self.cancellable(self.successor_warning(archive, selector, &plan)).await?;
+        let later_messages =
+            self.cancellable(async { Ok(self.later_messages_warning(&plan.name).await) }).await?;
         let mut groups = vec![self.import_single_group(archive, plan).await?];
-        groups[0].warnings.extend(warning);
+        groups[0].warnings.extend(warning.into_iter().chain(later_messages));
         Ok(RestoreReport { groups, plugins: self.plugins.into_inner().uploaded, ..RestoreReport::default() })
     }
 

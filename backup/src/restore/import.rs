@@ -129,6 +129,7 @@ impl<'a> Import<'a> {
     /// Deletes the unfinished group and returns `error`. Succeeds instead if a `Finish` in flight took effect first.
     pub(super) async fn abort(&self, error: BackupError) -> Result<FinishImportResponse, BackupError> {
         let Err(mut refusal) = self.client.delete_group(&self.group.name).await else { return Err(error) };
+        let error = if error.reason == reason::GROUP_NOT_FOUND { self.deleted_error() } else { error };
         if refusal.reason == reason::GROUP_NOT_FOUND && self.uploaded_to.is_some() {
             match self.client.describe_group(&self.name).await {
                 Ok(described) => {
@@ -153,6 +154,15 @@ impl<'a> Import<'a> {
             ));
             Err(error)
         }
+    }
+
+    fn deleted_error(&self) -> BackupError {
+        let name = &self.name;
+        BackupError::new(errors::GROUP_NOT_FOUND, format!("the unfinished import of {name} was deleted"))
+            .with_cause("another restore or fork to this name began, an operator deleted it, or it expired")
+            .with_remedy(format!(
+                "check the source of the group with `quorate group describe {name}` before you try again"
+            ))
     }
 
     /// Recovers the lost response of `Finish`, which names the replaced group, if the receiving node is still

@@ -1,10 +1,14 @@
 //! Selects the messages that a new group inherits.
 
-use super::{Restorer, group::GroupPlan};
-use crate::{Result, archive::RestorePoint, plan::HistoryPart};
+use super::{Restorer, group::GroupPlan, joint_start::MessageUse};
+use crate::{
+    Result,
+    archive::{RestorePoint, logical_identity},
+    plan::HistoryPart,
+};
 use quorate_proto::v1::ExportCatalogRequest;
 use quorate_replica::tables::Messages;
-use quorate_types::{Destination, Level};
+use quorate_types::{Destination, GroupName, Level};
 use std::collections::BTreeSet;
 
 /// A part of every component that can send messages.
@@ -128,6 +132,24 @@ impl Restorer {
                 ));
             });
         }
+    }
+
+    /// Warns about a group that is replaced alone, because its backup does not show the partners that it gained later.
+    pub(super) async fn later_messages_warning(&self, name: &GroupName) -> Option<String> {
+        if !self.options.replace {
+            return None;
+        }
+        let (tenant, text) = (name.tenant(), name.to_string());
+        let mut ranges = self.client.list_groups_and_ranges(Some(tenant), false).await.ok()?;
+        ranges.retain(|range| logical_identity(range).is_some_and(|(owner, _)| owner == text));
+        let has = match self.tenants_using_messages(&ranges).await.get(tenant)? {
+            MessageUse::Confirmed => "has",
+            MessageUse::Possible => "may have",
+        };
+        Some(format!(
+            "the replaced group {has} sent or received messages, and those after the restored point keep their \
+             effects in other groups; to return all groups to one point, restore with --tenant {tenant} --replace"
+        ))
     }
 
     /// Returns the tables to upload. Call it after the import has begun, when a new cluster has reached its level.

@@ -81,7 +81,7 @@ impl Restorer {
 
 fn storage_remedy(tenant: &str, needed_bytes: u64) -> String {
     format!(
-        "purge deleted groups that you no longer need, or as a cluster admin, run \
+        "purge deleted groups that you no longer need, delete groups whose nodes are lost, or as a cluster admin, run \
          `quorate tenant quota {tenant} --update --stored-bytes {}`",
         needed_bytes.saturating_add(needed_bytes / HEADROOM_DIVISOR)
     )
