@@ -24,7 +24,7 @@ pub struct LeaderHint {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum RequestError {
     /// The local replica is not the group's leader, or the node has no replica of the group.
-    #[error("this node is not the leader of group {group}{}", leader_text(.leader.as_ref()))]
+    #[error("this node is not the leader of {}{}", group_text(*.group), leader_text(.leader.as_ref()))]
     NotLeader {
         group: GroupId,
         /// The current leader, if known.
@@ -37,14 +37,14 @@ pub enum RequestError {
         name: String,
     },
     /// The group exists, but its local replica cannot serve requests yet.
-    #[error("group {group} is not ready on this node: {detail}")]
+    #[error("{} is not ready on this node: {detail}", group_text(*.group))]
     GroupNotReady {
         group: GroupId,
         /// The condition that the replica is waiting for.
         detail: String,
     },
     /// The group's local replica has stopped because of an error.
-    #[error("the replica of group {group} on this node has stopped: {detail}")]
+    #[error("the replica of {} on this node has stopped: {detail}", group_text(*.group))]
     ReplicaFailed {
         group: GroupId,
         /// The error that stopped the replica.
@@ -170,7 +170,7 @@ pub enum RequestError {
     #[error("range {group} is growing faster than it can be split, so its writers are throttled")]
     RangeThrottled { group: GroupId },
     /// A majority of the group did not respond in time. The request definitely had no effect.
-    #[error("group {group} has no quorum: {detail} within {waited:.1?}")]
+    #[error("{} has no quorum: {detail} within {waited:.1?}", group_text(*.group))]
     NoQuorum {
         group: GroupId,
         /// The expected event that did not occur, for the message.
@@ -181,7 +181,7 @@ pub enum RequestError {
     #[error("deadline exceeded after {waited:.1?} while waiting for {waiting_for}")]
     DeadlineExceeded { waiting_for: String, waited: Duration },
     /// The command may or may not have been applied, because its response was lost.
-    #[error("the command may or may not have been applied to group {group}: {detail}")]
+    #[error("the command may or may not have been applied to {}: {detail}", group_text(*.group))]
     OutcomeUnknown {
         group: GroupId,
         /// How the response was lost.
@@ -357,6 +357,10 @@ fn leader_text(leader: Option<&LeaderHint>) -> String {
         Some(LeaderHint { node, address }) => format!("; the leader is node {node} at {address}"),
         None => "; the leader is unknown".to_owned(),
     }
+}
+
+fn group_text(group: GroupId) -> String {
+    if group.is_catalog() { "the catalog".to_owned() } else { format!("group {group}") }
 }
 
 /// Turns a name such as `user_requests_per_second` into words.

@@ -151,7 +151,7 @@ impl fmt::Display for Obstacle {
             Self::Frozen => "the receiver is frozen",
             Self::QuotaFull => "the tenant has reached its storage or memory quota",
             Self::StreamFull => "the receiver has too many unacknowledged events",
-            Self::Throttled => "the receiver is overloaded or rate limited",
+            Self::Throttled => "a rate limit delays them, or the receiver is overloaded",
             Self::Paused => "the receiver is paused",
             Self::NoSuchGroup => "no group has this name",
             Self::Held => "the outbox is held",
