@@ -13,12 +13,13 @@ use std::{
 pub(crate) struct Meters {
     memory: MemoryByTenant,
     meters: Mutex<BTreeMap<String, Arc<Meter>>>,
+    pinned: Mutex<Vec<Arc<Meter>>>,
 }
 
 impl Meters {
     /// `memory` is where the node's engine accounts for the memory of plugin instances.
     pub(crate) fn new(memory: MemoryByTenant) -> Self {
-        Self { memory, meters: Mutex::default() }
+        Self { memory, ..Self::default() }
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Arc<Meter>>> {
@@ -29,6 +30,12 @@ impl Meters {
     pub(crate) fn for_tenant(&self, tenant: &str) -> Arc<Meter> {
         let meter = || Arc::new(Meter::new(self.memory.counter(tenant)));
         self.lock().entry(tenant.to_owned()).or_insert_with(meter).clone()
+    }
+
+    /// Keeps the meters of these tenants even without replicas, until the next call.
+    pub(crate) fn pin<'a>(&self, tenants: impl Iterator<Item = &'a str>) {
+        let pinned = tenants.map(|tenant| self.for_tenant(tenant)).collect();
+        *self.pinned.lock().unwrap_or_else(PoisonError::into_inner) = pinned;
     }
 
     /// Returns all meters, after evicting those that no replica uses any more.
@@ -52,7 +59,10 @@ mod tests {
         drop((a, other));
         let remaining: Vec<String> = meters.all().into_iter().map(|(tenant, _)| tenant).collect();
         assert_eq!(remaining, ["acme"]);
+        meters.pin(["acme"].into_iter());
         drop(b);
+        assert_eq!(meters.all().len(), 1);
+        meters.pin([].into_iter());
         assert!(meters.all().is_empty());
     }
 }

@@ -41,24 +41,16 @@ impl StorageAdmission {
         let Ok(CatalogReply::Group(group)) = self.catalog.dry_run(&self.catalog.command_for(change)) else {
             return Ok(());
         };
-        let advice = "; raise the quota or delete data now, because deleted groups are purged within seconds while \
-                      their tenant exceeds it";
-        self.admit(&group, quota_bytes, Entrance::Undelete, advice).await
+        self.admit(&group, quota_bytes, Entrance::Undelete).await
     }
 
     /// Checks whether a complete import may get its name. Its upload did not see concurrent ones.
     pub(crate) async fn admit_import(&self, group: &Group) -> Result<(), RequestError> {
         let Some(quota_bytes) = self.quota_bytes(&group.name) else { return Ok(()) };
-        self.admit(group, quota_bytes, Entrance::Import, "").await
+        self.admit(group, quota_bytes, Entrance::Import).await
     }
 
-    async fn admit(
-        &self,
-        group: &Group,
-        quota_bytes: u64,
-        entrance: Entrance,
-        advice: &str,
-    ) -> Result<(), RequestError> {
+    async fn admit(&self, group: &Group, quota_bytes: u64, entrance: Entrance) -> Result<(), RequestError> {
         let Occupants { entering, others } = Occupants::new(&self.cluster.catalog_state(), group);
         let bytes = self.stored_bytes(entering).await;
         if is_negligible(bytes, quota_bytes) {
@@ -70,6 +62,13 @@ impl StorageAdmission {
         }
         let (name, tenant, total) =
             (group.name.base(), group.name.tenant(), bytes.saturating_add(other_bytes));
+        let advice = match entrance {
+            Entrance::Import => "",
+            Entrance::Undelete => {
+                "; raise the quota or delete data now, because deleted groups are purged within seconds while \
+                 their tenant exceeds it"
+            }
+        };
         let detail = format!(
             "with {name}, tenant {tenant} would store {total} bytes, but its quota is {quota_bytes}{advice}"
         );

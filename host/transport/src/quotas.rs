@@ -8,7 +8,7 @@ use crate::{
 };
 use quorate_proto::peer::v1::{self, ShareQuotasReply, ShareQuotasRequest};
 use quorate_types::{
-    NodeId, PerNodeResources, RateUsage, Rates, StoredBytes, TenantName, TenantShare, TenantShares,
+    GroupId, NodeId, PerNodeResources, RateUsage, Rates, StoredBytes, TenantName, TenantShare, TenantShares,
     TenantUsage, UsageByTenant,
 };
 use std::{sync::PoisonError, time::Duration};
@@ -66,7 +66,10 @@ impl PeersInner {
     }
 }
 
-fn encode_usage(tenant: &str, TenantUsage { rates, stored, resources }: &TenantUsage) -> v1::TenantUse {
+fn encode_usage(
+    tenant: &str,
+    TenantUsage { rates, stored, group_bytes, resources }: &TenantUsage,
+) -> v1::TenantUse {
     let rate = |rate: RateUsage| Some(v1::RateUse { used: rate.used, is_short: rate.was_limited });
     v1::TenantUse {
         tenant: tenant.to_owned(),
@@ -76,6 +79,7 @@ fn encode_usage(tenant: &str, TenantUsage { rates, stored, resources }: &TenantU
         bytes_since: stored.unverified,
         outdated_bytes: stored.outdated,
         is_full: stored.is_full,
+        group_bytes: group_bytes.iter().map(|(group, bytes)| (group.0, *bytes)).collect(),
         watches: resources.watches,
         connections: resources.connections,
         plugin_memory_bytes: resources.memory_bytes,
@@ -102,7 +106,9 @@ pub(crate) fn decode_usage(request: ShareQuotasRequest) -> Option<UsageByTenant>
             connections: usage.connections,
             memory_bytes: usage.plugin_memory_bytes,
         };
-        Some((usage.tenant.parse().ok()?, TenantUsage { rates, stored, resources }))
+        let group_bytes =
+            usage.group_bytes.into_iter().map(|(group, bytes)| (GroupId(group), bytes)).collect();
+        Some((usage.tenant.parse().ok()?, TenantUsage { rates, stored, group_bytes, resources }))
     });
     (!request.is_question).then(|| usage.collect())
 }
@@ -116,7 +122,7 @@ pub(crate) fn encode_shares(shares: TenantShares) -> ShareQuotasReply {
         fuel_part: share.local_shares.fuel,
         stored_bytes: share.stored.counted,
         bytes_since: share.stored.unverified,
-        outdated_bytes: share.stored.outdated,
+        outdated_bytes: Some(share.stored.outdated),
         is_full: share.stored.is_full,
         watches: share.peak_resources.watches,
         connections: share.peak_resources.connections,
@@ -132,7 +138,7 @@ fn decode_shares(reply: ShareQuotasReply) -> TenantShares {
         let stored = StoredBytes {
             counted: share.stored_bytes,
             unverified: share.bytes_since,
-            outdated: share.outdated_bytes,
+            outdated: share.outdated_bytes.unwrap_or(share.bytes_since),
             is_full: share.is_full,
         };
         let peak_resources = PerNodeResources {
@@ -155,7 +161,7 @@ mod tests {
         let stored = StoredBytes { counted: 5, unverified: 6, outdated: 4, is_full: true };
         let rates = Rates { commands: RateUsage { used: 7, was_limited: true }, fuel: RateUsage::default() };
         let held = PerNodeResources { watches: 3, connections: 4, memory_bytes: 5 };
-        let expected = TenantUsage { rates, stored, resources: held };
+        let expected = TenantUsage { rates, stored, group_bytes: [(GroupId(8), 5)].into(), resources: held };
         let request = ShareQuotasRequest {
             uses: vec![encode_usage("acme", &expected), encode_usage("-", &expected)],
             ..ShareQuotasRequest::default()
@@ -171,5 +177,8 @@ mod tests {
         };
         let expected: TenantShares = [(acme(), share)].into();
         assert_eq!(decode_shares(encode_shares(expected.clone())), expected);
+        let mut from_old_leader = encode_shares(expected);
+        from_old_leader.shares[0].outdated_bytes = None;
+        assert_eq!(decode_shares(from_old_leader)["acme"].stored.outdated, stored.unverified);
     }
 }

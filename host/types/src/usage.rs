@@ -1,6 +1,6 @@
 //! Defines the tenant usage that nodes report to the catalog leader, and the quota shares that it returns.
 
-use crate::TenantName;
+use crate::{GroupId, TenantName};
 use std::collections::BTreeMap;
 
 /// One value for each resource that is limited per second.
@@ -46,12 +46,14 @@ pub struct StoredBytes {
 }
 
 /// A tenant's usage on one node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TenantUsage {
     /// The rates in the groups that the node leads.
     pub rates: Rates<RateUsage>,
     /// The storage of the groups that the node leads.
     pub stored: StoredBytes,
+    /// Each group's part of `stored.counted`. Empty without a storage quota, and before all nodes can report it.
+    pub group_bytes: BTreeMap<GroupId, u64>,
     /// The resources that the tenant holds on the node.
     pub resources: PerNodeResources<u64>,
 }

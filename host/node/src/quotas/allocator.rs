@@ -1,12 +1,16 @@
 //! Sums up the tenants' usage over all nodes, and divides each rate limit among the nodes by max-min
 //! fairness.
+//!
+//! Under a storage quota, nodes also report the size of each group. A group then counts once while two nodes report it,
+//! keeps its last size while it has no leader, and stops counting as soon as it is purged.
 
+use quorate_catalog::CatalogState;
 use quorate_types::{
-    NodeId, PerNodeResources, RateUsage, Rates, StoredBytes, TenantName, TenantShare, UsageByTenant,
+    GroupId, NodeId, PerNodeResources, RateUsage, Rates, StoredBytes, TenantName, TenantShare, UsageByTenant,
 };
 use std::{collections::BTreeMap, time::Duration};
 
-/// A node's usage report expires after this time, and the node then counts as using nothing.
+/// A node's usage report expires after this time, and only the sizes of its groups still count.
 const REPORT_TTL: Duration = Duration::from_secs(3);
 /// A node's demand is its usage plus `1 / HEADROOM_DIVISOR` of it, so that usage can grow before it hits the
 /// limit.
@@ -19,6 +23,17 @@ const MIN_SHARE_DIVISOR: u64 = 10;
 #[derive(Debug, Default)]
 pub struct QuotaAllocator {
     reports: BTreeMap<NodeId, UsageReport>,
+    /// The groups of the tenants with a storage quota.
+    groups: BTreeMap<TenantName, BTreeMap<GroupId, GroupSize>>,
+}
+
+/// The last size that any node has reported for a group.
+#[derive(Debug)]
+struct GroupSize {
+    reporter: NodeId,
+    bytes: u64,
+    /// Whether that report had any size that may be far too high.
+    is_outdated: bool,
 }
 
 #[derive(Debug)]
@@ -29,8 +44,34 @@ struct UsageReport {
 
 impl QuotaAllocator {
     /// Records a node's usage for all tenants, replacing its previous report.
-    pub fn record_report(&mut self, now: Duration, node: NodeId, usage: UsageByTenant) {
+    pub fn record_report(
+        &mut self,
+        now: Duration,
+        catalog: &CatalogState,
+        node: NodeId,
+        usage: UsageByTenant,
+    ) {
         self.reports.retain(|_, report| now.saturating_sub(report.received_at) <= REPORT_TTL);
+        if self.reports.is_empty() {
+            // A leader also reports to itself, so these sizes are from an earlier term.
+            self.groups.clear();
+        }
+        for (tenant, used) in usage.iter().filter(|(_, used)| !used.group_bytes.is_empty()) {
+            let sizes = self.groups.entry(tenant.clone()).or_default();
+            sizes.retain(|group, _| catalog.group(*group).is_some());
+            let is_outdated = used.stored.outdated > 0;
+            sizes.extend(
+                used.group_bytes
+                    .iter()
+                    .map(|(&group, &bytes)| (group, GroupSize { reporter: node, bytes, is_outdated })),
+            );
+        }
+        self.groups.retain(|name, _| {
+            catalog
+                .access()
+                .tenant(name.as_str())
+                .is_some_and(|tenant| tenant.quotas.stored_bytes_max.is_some())
+        });
         self.reports.insert(node, UsageReport { received_at: now, usage });
     }
 
@@ -44,15 +85,20 @@ impl QuotaAllocator {
         tenants
     }
 
-    /// Returns the tenant's cluster-wide usage, and the share of its rate limits `max` that `node` may use.
+    /// Returns the tenant's cluster-wide usage, and the share of its rate limits that `node` may use.
     #[must_use]
     pub fn shares(
         &self,
         now: Duration,
+        catalog: &CatalogState,
         node: NodeId,
         tenant: &TenantName,
-        max: Rates<Option<u64>>,
     ) -> TenantShare {
+        let max = catalog
+            .access()
+            .tenant(tenant.as_str())
+            .map(|tenant| tenant.quotas.rates_max)
+            .unwrap_or_default();
         let usage_by_node = |item: fn(&Rates<RateUsage>) -> RateUsage| {
             let uses = self
                 .current_reports(now)
@@ -61,7 +107,6 @@ impl QuotaAllocator {
         };
         let (commands, fuel) = (usage_by_node(|uses| uses.commands), usage_by_node(|uses| uses.fuel));
         let uses = || self.current_reports(now).filter_map(move |(_, report)| report.usage.get(tenant));
-        let stored = uses().map(|uses| uses.stored);
         let max_over_nodes = |item: fn(&PerNodeResources<u64>) -> u64| {
             uses().map(|uses| item(&uses.resources)).max().unwrap_or_default()
         };
@@ -71,18 +116,43 @@ impl QuotaAllocator {
                 connections: max_over_nodes(|held| held.connections),
                 memory_bytes: max_over_nodes(|held| held.memory_bytes),
             },
-            stored: stored.fold(StoredBytes::default(), |sum, item| StoredBytes {
-                counted: sum.counted.saturating_add(item.counted),
-                unverified: sum.unverified.saturating_add(item.unverified),
-                outdated: sum.outdated.saturating_add(item.outdated),
-                is_full: sum.is_full || item.is_full,
-            }),
+            stored: self.stored(now, catalog, tenant),
             used: Rates { commands: sum(&commands), fuel: sum(&fuel) },
             local_shares: Rates {
                 commands: max.commands.map(|max| node_share(max, node, &commands)),
                 fuel: max.fuel.map(|max| node_share(max, node, &fuel)),
             },
         }
+    }
+
+    fn stored(&self, now: Duration, catalog: &CatalogState, tenant: &TenantName) -> StoredBytes {
+        let uses: BTreeMap<_, _> = self
+            .current_reports(now)
+            .filter_map(|(node, report)| Some((*node, report.usage.get(tenant)?)))
+            .collect();
+        let (sizes, mut sum) = (self.groups.get(tenant), StoredBytes::default());
+        for used in uses.values() {
+            if sizes.is_none() || used.group_bytes.is_empty() {
+                sum.counted = sum.counted.saturating_add(used.stored.counted);
+            }
+            sum.unverified = sum.unverified.saturating_add(used.stored.unverified);
+            sum.outdated = sum.outdated.saturating_add(used.stored.outdated);
+            sum.is_full |= used.stored.is_full;
+        }
+        for (group, size) in sizes.into_iter().flatten().filter(|(group, _)| catalog.group(**group).is_some())
+        {
+            if !uses.get(&size.reporter).is_some_and(|used| used.group_bytes.contains_key(group)) {
+                // Deleting a lost group must free its space, and must not have it purged.
+                if catalog.is_detached(*group) {
+                    continue;
+                }
+                if size.is_outdated {
+                    sum.outdated = sum.outdated.saturating_add(size.bytes);
+                }
+            }
+            sum.counted = sum.counted.saturating_add(size.bytes);
+        }
+        sum
     }
 
     fn current_reports(&self, now: Duration) -> impl Iterator<Item = (&NodeId, &UsageReport)> {
@@ -130,7 +200,8 @@ fn to_u64_saturating(number: usize) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::quotas::{Meter, Traffic};
+    use crate::quotas::{Meter, Traffic, enforcer::tests::cluster_with};
+    use quorate_catalog::{Change, LifecycleChange, Quotas};
     use quorate_types::TenantUsage;
 
     fn acme() -> TenantName {
@@ -163,11 +234,12 @@ mod tests {
         let rates = Rates { commands: RateUsage { used: 7, was_limited: true }, ..Rates::default() };
         let stored = StoredBytes { counted: 100, unverified: 1, outdated: 3, is_full: true };
         let held = PerNodeResources { watches: 3, connections: 4, memory_bytes: 5 };
-        let uses = TenantUsage { rates, stored, resources: held };
+        let uses = TenantUsage { rates, stored, resources: held, ..TenantUsage::default() };
         let max = Rates { commands: Some(10), fuel: None };
-        allocator.record_report(second, NodeId(1), [(acme(), uses)].into());
-        allocator.record_report(second * 3, NodeId(2), [(acme(), uses)].into());
-        let shares = |now, node| allocator.shares(now, NodeId(node), &acme(), max);
+        let catalog = cluster_with(Quotas { rates_max: max, ..Quotas::default() }).catalog;
+        allocator.record_report(second, &catalog, NodeId(1), [(acme(), uses.clone())].into());
+        allocator.record_report(second * 3, &catalog, NodeId(2), [(acme(), uses)].into());
+        let shares = |now, node| allocator.shares(now, &catalog, NodeId(node), &acme());
         assert_eq!(shares(second * 3, 1).used.commands, 14);
         assert_eq!(
             shares(second * 3, 1).stored,
@@ -189,6 +261,7 @@ mod tests {
     fn rate_limit_holds_across_nodes() {
         const MAX: u64 = 3_000;
         let max = Rates { commands: Some(MAX), fuel: None };
+        let catalog = cluster_with(Quotas { rates_max: max, ..Quotas::default() }).catalog;
         let meters: Vec<(NodeId, Meter)> = (1..=3).map(|node| (NodeId(node), Meter::default())).collect();
         meters.iter().for_each(|(_, meter)| meter.set_rate_limits(max, max));
         let (mut allocator, mut by_second) = (QuotaAllocator::default(), Vec::new());
@@ -209,8 +282,8 @@ mod tests {
             for (node, meter) in &meters {
                 let rates = meter.take_usage(Duration::from_secs(1));
                 let uses = TenantUsage { rates, ..TenantUsage::default() };
-                allocator.record_report(now, *node, [(acme(), uses)].into());
-                meter.set_rate_limits(max, allocator.shares(now, *node, &acme(), max).local_shares);
+                allocator.record_report(now, &catalog, *node, [(acme(), uses)].into());
+                meter.set_rate_limits(max, allocator.shares(now, &catalog, *node, &acme()).local_shares);
             }
         }
         for (second, admitted) in by_second.iter().enumerate().skip(5) {
@@ -220,5 +293,31 @@ mod tests {
             let upper_bound = if is_ramping_up { MAX * 3 } else { MAX * 11 / 10 };
             assert!((MAX * 9 / 10..=upper_bound).contains(admitted), "{second}: {by_second:?}");
         }
+    }
+
+    #[test]
+    fn group_counts_once_until_it_is_purged_even_without_a_leader() {
+        let mut cluster = cluster_with(Quotas { stored_bytes_max: Some(100), ..Quotas::default() });
+        let mut allocator = QuotaAllocator::default();
+        for (node, group, counted) in [(1, 1, 30), (2, 1, 40), (3, 2, 5)] {
+            let stored = StoredBytes { counted, outdated: u64::from(node == 2), ..StoredBytes::default() };
+            let used = TenantUsage {
+                stored,
+                group_bytes: [(GroupId(group), counted)].into(),
+                ..TenantUsage::default()
+            };
+            allocator.record_report(Duration::ZERO, &cluster.catalog, NodeId(node), [(acme(), used)].into());
+        }
+        let before_and_after_expiry = |catalog: &CatalogState| {
+            [REPORT_TTL, REPORT_TTL * 2].map(|now| {
+                let stored = allocator.stored(now, catalog, &acme());
+                (stored.counted, stored.outdated)
+            })
+        };
+        assert_eq!(before_and_after_expiry(&cluster.catalog), [(45, 1), (40, 40)]);
+        cluster.apply(Change::Lifecycle(LifecycleChange::Evict("acme/g2~2".parse().unwrap())));
+        assert_eq!(before_and_after_expiry(&cluster.catalog), [(40, 1), (40, 40)]);
+        allocator.record_report(REPORT_TTL * 2, &cluster.catalog, NodeId(1), UsageByTenant::new());
+        assert_eq!(allocator.stored(REPORT_TTL * 2, &cluster.catalog, &acme()).counted, 0, "a new term");
     }
 }

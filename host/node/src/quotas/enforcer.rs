@@ -3,7 +3,7 @@
 //! Once per [`INTERVAL`](QuotaEnforcer::INTERVAL), the host sends the result of [`report`](QuotaEnforcer::report) to
 //! the catalog's leader, and passes the response to [`enforce`](QuotaEnforcer::enforce).
 //!
-//! A group whose leader has just moved can appear in two nodes' reports. So a node believes its own groups' growth at
+//! Data that has just moved can appear in two nodes' reports. So a node believes its own groups' growth at
 //! once, and that of the others only when it lasts. If a quota of 100 MB has 60 MB confirmed, for example, a sum of 120
 //! MB marks no group as full yet, but local growth of 41 MB does.
 
@@ -18,7 +18,7 @@ use quorate_catalog::{CatalogState, Tenant};
 use quorate_consensus::{Now, Role};
 use quorate_replica::{StoredSize, ports::AppliedPoint};
 use quorate_types::{
-    GroupId, GroupName, MachineKind, PerNodeResources, Rates, StoredBytes, TenantName, TenantShare,
+    GroupId, GroupName, Level, MachineKind, PerNodeResources, Rates, StoredBytes, TenantName, TenantShare,
     TenantShares, TenantUsage, UsageByTenant,
 };
 use std::{collections::BTreeMap, mem, sync::Arc, time::Duration};
@@ -146,8 +146,6 @@ impl TenantState {
         let unshared = StoredBytes { counted: self.metered_bytes, ..local };
         let mut stored = share.map_or(unshared, |share| share.stored);
         stored.counted = stored.counted.max(local.counted);
-        // A leader of release 0.4.0 does not return this field.
-        stored.outdated = stored.outdated.max(local.outdated);
         let mut storage = self.storage.check(stored, max);
         let known_bytes =
             self.metered_bytes.max(local.counted).max(self.storage.confirmed_bytes()).min(stored.counted);
@@ -160,7 +158,7 @@ impl TenantState {
             let live = tenant.leaders().filter(|replica| !catalog.is_detached(replica.group));
             stored.counted.saturating_sub(live.map(ReplicaUsage::stored_bytes).sum())
         });
-        meter.set_storage_limit(max.map(|max| max.saturating_add(slack_bytes.min(max))));
+        meter.set_storage_limit(max, slack_bytes.min(max.unwrap_or(0)));
         if meter.exceeds_storage() {
             storage.is_full = Some(true);
         }
@@ -226,13 +224,23 @@ impl QuotaEnforcer {
                 connections: tenant.connections,
                 memory_bytes: tenant.memory_bytes(catalog),
             };
-            usage.insert(record.name.clone(), TenantUsage { rates, stored: tenant.stored(), resources });
+            let (mut stored, mut group_bytes) = (tenant.stored(), BTreeMap::new());
+            if catalog.level() < Level::RELEASE_0_5 {
+                // A leader of release 0.4.0 passes on only this measure of doubt.
+                stored.unverified = stored.unverified.max(stored.outdated);
+            } else if record.quotas.stored_bytes_max.is_some() {
+                group_bytes.extend(tenant.leaders().map(|replica| (replica.group, replica.stored_bytes())));
+            }
+            usage.insert(record.name.clone(), TenantUsage { rates, stored, group_bytes, resources });
         }
         self.tenants.retain(|name, _| usage.contains_key(name));
-        // An empty group uses nothing, but must learn whether its tenant is full.
-        let leads = usage.keys().any(|name| tenants[name.as_str()].leaders().next().is_some());
+        // An empty group uses nothing, but must learn whether its tenant is full. So must a node that may get one.
+        let needs_response = usage
+            .keys()
+            .map(|name| &tenants[name.as_str()])
+            .any(|tenant| tenant.leaders().next().is_some() || tenant.meter.storage_limit().is_some());
         self.shares
-            .should_report(now, leads || usage.values().any(|used| *used != TenantUsage::default()))
+            .should_report(now, needs_response || usage.values().any(|used| *used != TenantUsage::default()))
             .then_some(usage)
     }
 
@@ -255,7 +263,7 @@ impl QuotaEnforcer {
             else {
                 meter.set_rate_limits(Rates::default(), Rates::default());
                 meter.set_memory_limit(None);
-                meter.set_storage_limit(None);
+                meter.set_storage_limit(None, 0);
                 continue;
             };
             let (quotas, previous_rates) = (&record.quotas, meter.rates_max());
@@ -294,4 +302,4 @@ impl QuotaEnforcer {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -34,6 +34,8 @@ pub struct Meter {
     /// The bytes that the tenant is known to store in the whole cluster. Local leaders add their growth.
     stored_bytes: AtomicU64,
     stored_bytes_max: AtomicU64,
+    /// The excess that is tolerated while deleted groups are purged.
+    slack_bytes: AtomicU64,
     load: Arc<Load>,
     users: Mutex<UserBudgets>,
 }
@@ -57,6 +59,7 @@ impl Meter {
             is_memory_full: AtomicBool::new(false),
             stored_bytes: AtomicU64::new(0),
             stored_bytes_max: AtomicU64::new(u64::MAX),
+            slack_bytes: AtomicU64::new(0),
             load: Arc::default(),
             users: Mutex::default(),
         }
@@ -120,7 +123,8 @@ impl Meter {
         self.buckets.fuel.rate()
     }
 
-    pub(super) fn set_storage_limit(&self, bytes_max: Option<u64>) {
+    pub(super) fn set_storage_limit(&self, bytes_max: Option<u64>, slack_bytes: u64) {
+        self.slack_bytes.store(slack_bytes, Relaxed);
         self.stored_bytes_max.store(bytes_max.unwrap_or(u64::MAX), Relaxed);
     }
 
@@ -146,7 +150,8 @@ impl Meter {
     }
 
     pub(crate) fn exceeds_storage(&self) -> bool {
-        self.stored_bytes() > self.stored_bytes_max.load(Relaxed)
+        self.stored_bytes().saturating_sub(self.slack_bytes.load(Relaxed))
+            > self.stored_bytes_max.load(Relaxed)
     }
 
     /// Checks that the tenant has commands and fuel left. `now` is called only if there is a limit.

@@ -86,10 +86,7 @@ impl TokenBucket {
     /// # Errors
     /// Returns the delay after which to retry if the bucket is empty.
     pub(super) fn check(&self, traffic: Traffic, now: impl FnOnce() -> Duration) -> Result<(), Duration> {
-        let rate = self.rate.load(Relaxed);
-        if rate == UNLIMITED {
-            return Ok(());
-        }
+        let Some(rate) = self.rate() else { return Ok(()) };
         self.refill(rate, now());
         let balance = self.balance.load(Relaxed).max(self.own_balances[traffic as usize].load(Relaxed));
         if balance > 0 {
@@ -102,7 +99,7 @@ impl TokenBucket {
 
     /// Deducts `amount` tokens, even if that makes the balance negative.
     pub(super) fn charge(&self, traffic: Traffic, amount: u64) {
-        if self.rate.load(Relaxed) != UNLIMITED {
+        if self.rate().is_some() {
             let cost = to_i64_saturating(amount).saturating_mul(UNITS_PER_TOKEN);
             update(&self.balance, |balance| balance.saturating_sub(cost));
             update(&self.own_balances[traffic as usize], |balance| {

@@ -2,7 +2,7 @@
 
 use super::{LEADER_CALL_TIMEOUT, TenantQuotas, connections_key};
 use crate::{Deadline, clock};
-use quorate_catalog::{CatalogState, Change, LifecycleChange, Tenant, catalog_group};
+use quorate_catalog::{CatalogState, Change, LifecycleChange, Quotas, Tenant, catalog_group};
 use quorate_consensus::{GroupInput, Input};
 use quorate_node::{
     applying::ApplyInput,
@@ -57,6 +57,9 @@ impl TenantQuotas {
     }
 
     fn local_tenants(&self, state: &CatalogState) -> LocalTenants {
+        // A tenant's first replica on this node must find its limits already set.
+        let limited = state.access().tenants().filter(|tenant| tenant.quotas != Quotas::default());
+        self.meters.pin(limited.map(|tenant| tenant.name.as_str()));
         let with_meter =
             |(name, meter)| (name, LocalTenant { meter, replicas: Vec::new(), watches: 0, connections: 0 });
         let mut tenants: LocalTenants = self.meters.all().into_iter().map(with_meter).collect();

@@ -22,7 +22,7 @@ use quorate_catalog::CatalogState;
 use quorate_node::quotas::QuotaAllocator;
 use quorate_tls::ConnectionInfo;
 use quorate_transport::Background;
-use quorate_types::{NodeId, PerNodeResources, Rates, TenantName, TenantShares, UsageByTenant};
+use quorate_types::{NodeId, PerNodeResources, TenantName, TenantShares, UsageByTenant};
 use slots::SlotPool;
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -253,13 +253,13 @@ impl TenantQuotas {
         let tenants: Vec<TenantName> = match usage {
             Some(usage) => {
                 let tenants = usage.keys().cloned().collect();
-                allocator.record_report(now, node, usage);
+                allocator.record_report(now, &state, node, usage);
                 tenants
             }
             None => allocator.tenants(now),
         };
         let shares = tenants.into_iter().map(|tenant| {
-            let share = allocator.shares(now, node, &tenant, rates_max(&state, tenant.as_str()));
+            let share = allocator.shares(now, &state, node, &tenant);
             (tenant, share)
         });
         Some(shares.collect())
@@ -276,9 +276,4 @@ impl TenantQuotas {
 /// count against a later tenant with the same name.
 fn connections_key(state: &CatalogState, tenant: &str) -> String {
     format!("{tenant}@{}", state.access().tenant(tenant).map_or(0, |tenant| tenant.created_ms))
-}
-
-/// Returns a tenant's cluster-wide rate limits, per second.
-fn rates_max(state: &CatalogState, tenant: &str) -> Rates<Option<u64>> {
-    state.access().tenant(tenant).map(|tenant| tenant.quotas.rates_max).unwrap_or_default()
 }

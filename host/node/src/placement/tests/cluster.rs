@@ -76,6 +76,10 @@ impl Cluster {
     /// Creates a cluster in which each group is led by its first node. The catalog's voters are pinned to
     /// nodes 1 to 3.
     pub(crate) fn new(nodes: u64, groups: &[[u64; 3]]) -> Self {
+        Self::at_level(Level::SUPPORTED_MAX, nodes, groups)
+    }
+
+    pub(crate) fn at_level(level: Level, nodes: u64, groups: &[[u64; 3]]) -> Self {
         let now = Duration::from_secs(10_000);
         let mut cluster = Self {
             now,
@@ -91,13 +95,7 @@ impl Cluster {
             health_changes: Vec::new(),
         };
         (1..=nodes).for_each(|node| cluster.add_node(node));
-        cluster.apply(raise_level(
-            &cluster.catalog,
-            Level::SUPPORTED_MAX,
-            None,
-            "test",
-            PlacementMode::Advise,
-        ));
+        cluster.apply(raise_level(&cluster.catalog, level, None, "test", PlacementMode::Advise));
         cluster.apply(Change::ChangeCatalogVoters { voters: (1..=3).map(NodeId).collect(), changes: 0 });
         cluster.set_mode(PlacementMode::Act);
         cluster.apply(Change::PublishPlugin(PluginToPublish {

@@ -1,11 +1,11 @@
 //! Tests of the pass for a tenant with a live group and a deleted one.
 
 use super::*;
-use crate::placement::tests::cluster::Cluster;
+use crate::{placement::tests::cluster::Cluster, quotas::QuotaAllocator};
 use quorate_catalog::{AccessChange, Change, LifecycleChange, Quotas};
 use quorate_replica::{Command, EntryBody, in_memory::InMemoryReplica};
 use quorate_replica_testing::NativePlugin;
-use quorate_types::{GroupLimits, PluginDigest};
+use quorate_types::{GroupLimits, NodeId, PluginDigest};
 
 const NOW_MS: u64 = 1_000_000_000;
 const LIVE: GroupId = GroupId(1);
@@ -22,10 +22,14 @@ fn leader(group: GroupId, plugin_bytes: u64) -> ReplicaUsage {
     }
 }
 
-/// Returns the effects of some passes under a quota of 100 bytes.
-fn effects(passes: usize, live: ReplicaUsage, deleted_bytes: u64) -> Vec<QuotaEffect> {
-    let (mut cluster, name) = (Cluster::new(3, &[[1, 2, 3]; 2]), "acme".parse::<TenantName>().unwrap());
-    let quotas = Quotas { stored_bytes_max: Some(100), ..Quotas::default() };
+/// Creates the tenant `acme` with the live group 1 and the deleted group 2.
+pub(in crate::quotas) fn cluster_with(quotas: Quotas) -> Cluster {
+    cluster_at(Level::SUPPORTED_MAX, quotas)
+}
+
+fn cluster_at(level: Level, quotas: Quotas) -> Cluster {
+    let (mut cluster, name) =
+        (Cluster::at_level(level, 3, &[[1, 2, 3]; 2]), "acme".parse::<TenantName>().unwrap());
     cluster.apply(Change::Access(AccessChange::CreateTenant { name: name.clone() }));
     cluster.apply(Change::Access(AccessChange::ChangeTenant {
         name,
@@ -35,6 +39,12 @@ fn effects(passes: usize, live: ReplicaUsage, deleted_bytes: u64) -> Vec<QuotaEf
     }));
     cluster.apply(Change::Lifecycle(LifecycleChange::SetRetention { retention_ms: 60_000 }));
     cluster.apply(Change::Lifecycle(LifecycleChange::SoftDelete("acme/g2".parse().unwrap())));
+    cluster
+}
+
+/// Returns the effects of some passes under a quota of 100 bytes.
+fn effects(passes: usize, live: ReplicaUsage, deleted_bytes: u64) -> Vec<QuotaEffect> {
+    let cluster = cluster_with(Quotas { stored_bytes_max: Some(100), ..Quotas::default() });
     let tenant =
         LocalTenant { replicas: vec![live, leader(GroupId(2), deleted_bytes)], ..LocalTenant::default() };
     let (tenants, mut enforcer) =
@@ -92,4 +102,28 @@ fn commands_since_a_checkpoint_do_not_prevent_a_purge() {
     let mut live = ReplicaUsage { kind: MachineKind::Memory, ..leader(LIVE, 50) };
     (live.size.follows_entries, live.size.unverified_bytes) = (false, 1_000);
     assert!(matches!(effects(4, live, 60)[..], [.., QuotaEffect::Evict(_)]));
+}
+
+#[test]
+fn outdated_size_on_another_node_purges_nothing_under_a_leader_of_the_previous_release() {
+    let catalog =
+        cluster_at(Level::RELEASE_0_4, Quotas { stored_bytes_max: Some(100), ..Quotas::default() }).catalog;
+    let purges = |is_outdated| {
+        let (mut live, mut allocator) = (leader(LIVE, 90), QuotaAllocator::default());
+        live.size.is_outdated = is_outdated;
+        let mut nodes = [live, leader(GroupId(2), 90)].map(|replica| {
+            let tenant = LocalTenant { replicas: vec![replica], ..LocalTenant::default() };
+            (QuotaEnforcer::default(), LocalTenants::from([("acme".to_owned(), tenant)]))
+        });
+        let pass = |index: usize| {
+            let ((enforcer, tenants), node) = (&mut nodes[index], NodeId(index as u64));
+            let (now, name) = (Duration::ZERO, "acme".parse().unwrap());
+            allocator.record_report(now, &catalog, node, enforcer.report(now, &catalog, tenants).unwrap());
+            let mut share = allocator.shares(now, &catalog, node, &name);
+            share.stored.outdated = share.stored.unverified;
+            enforcer.enforce(Now::default(), &catalog, tenants, Some(&[(name, share)].into()))
+        };
+        [0, 1].repeat(4).into_iter().flat_map(pass).any(|effect| matches!(effect, QuotaEffect::Evict(_)))
+    };
+    assert_eq!([true, false].map(purges), [false, true]);
 }

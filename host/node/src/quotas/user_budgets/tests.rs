@@ -79,7 +79,7 @@ fn user_gets_a_quarter_of_the_command_quota_of_the_tenant() {
 #[test]
 fn keys_of_one_user_fill_a_quarter_of_the_storage_quota_before_they_expire() {
     let (meter, ada) = (Arc::<Meter>::default(), user("ada"));
-    meter.set_storage_limit(Some(2_000_000));
+    meter.set_storage_limit(Some(2_000_000), 500_000);
     let call = Call::from_outcome(Outcome::Reply(vec![0; 10_000].into()));
     let run = |seconds| {
         let now = START + Duration::from_secs(seconds);

@@ -119,3 +119,13 @@ async fn resuming_a_group_names_its_paused_tenant() {
     fixture.ok("tenant pause test");
     assert_eq!(suggested(&fixture.run("group resume test/pairs").stderr), "tenant resume test");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn purge_makes_room_for_a_restore_at_once() {
+    let fixture = tenant().await;
+    fill(&fixture, "pairs");
+    fixture.ok("backup create ARCHIVE --tenant test");
+    await_usage(&fixture).await;
+    fixture.ok("group delete test/pairs --purge");
+    fixture.ok("backup restore ARCHIVE test/pairs");
+}

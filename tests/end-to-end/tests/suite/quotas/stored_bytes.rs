@@ -153,3 +153,24 @@ async fn problem_stays_critical_while_a_tenant_just_below_its_quota_is_full() {
     json(&cluster, "tenant quota test --stored-bytes 1040000");
     expect_reported_excess(&cluster, 10, 10).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn quota_applies_to_the_first_command_of_a_tenant_on_a_node() {
+    let cluster = start("", "careless", QUOTA).await;
+    json(&cluster, "tenant share test");
+    json(&cluster, "tenant create new");
+    json(&cluster, "tenant quota new --stored-bytes 1000");
+    // The second change of usage shows that a whole pass has seen the new quota.
+    for rows in [2, 3] {
+        submit(&cluster, "store", json!({"rows": 1})).await;
+        expect_stored_bytes(&cluster, size_of_rows(rows)).await;
+    }
+    json(&cluster, "group create new/app --plugin test/careless@1");
+    let (client, store) = (long_deadline_client(cluster.addresses()), call("store", &json!({"rows": 1})));
+    // One more command can precede the mark in the log.
+    for _ in 0..2 {
+        let _ = client.submit("new/app", store.clone()).await;
+    }
+    let refused = client.submit("new/app", store).await.expect_err("the group is full");
+    assert_eq!(refused.reason, reason::QUOTA_EXCEEDED);
+}

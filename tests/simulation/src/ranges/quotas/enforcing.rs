@@ -92,8 +92,8 @@ impl Simulation {
         let (now, catalog) = (self.clocks(leader).monotonic, self.node_catalog(leader));
         let (allocator, tenant) =
             (&mut self.running(leader)?.quotas.allocator, catalog.access().tenant(TENANT)?);
-        allocator.record_report(now, node, usage);
-        let share = allocator.shares(now, node, &tenant.name, tenant.quotas.rates_max);
+        allocator.record_report(now, &catalog, node, usage);
+        let share = allocator.shares(now, &catalog, node, &tenant.name);
         (!self.ranges.random.chance(self.faults.drop_per_mille))
             .then(|| [(tenant.name.clone(), share)].into())
     }
