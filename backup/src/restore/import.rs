@@ -129,7 +129,8 @@ impl<'a> Import<'a> {
     /// Deletes the unfinished group and returns `error`. Succeeds instead if a `Finish` in flight took effect first.
     pub(super) async fn abort(&self, error: BackupError) -> Result<FinishImportResponse, BackupError> {
         let Err(mut refusal) = self.client.delete_group(&self.group.name).await else { return Err(error) };
-        let error = if error.reason == reason::GROUP_NOT_FOUND { self.deleted_error() } else { error };
+        let is_gone = error.reason == reason::GROUP_NOT_FOUND && refusal.reason == reason::GROUP_NOT_FOUND;
+        let error = if is_gone { self.deleted_error() } else { error };
         if refusal.reason == reason::GROUP_NOT_FOUND && self.uploaded_to.is_some() {
             match self.client.describe_group(&self.name).await {
                 Ok(described) => {

@@ -110,3 +110,9 @@ fn quota_error_metadata_names_quota_and_limit() {
     assert_eq!(value(reason::metadata::QUOTA), Some("groups"));
     assert_eq!(value(reason::metadata::QUOTA_MAX), Some("3"));
 }
+
+#[test]
+fn errors_call_the_catalog_by_its_name() {
+    let error = RequestError::NotLeader { group: GroupId::CATALOG, leader: None };
+    assert!(error.to_string().starts_with("this node is not the leader of the catalog"), "{error}");
+}

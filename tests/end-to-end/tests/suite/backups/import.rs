@@ -3,7 +3,7 @@
 use super::Fixture;
 use futures::future::try_join_all;
 use quorate_client::{Client, ClientError, StateUpload};
-use quorate_end_to_end::{Settings, wait};
+use quorate_end_to_end::{Settings, plain_http::send_request, wait};
 use quorate_proto::v1::{
     BeginImportRequest, CreateGroupRequest, GroupLimits, GroupSource, ImportedTimer, UploadStateHeader,
 };
@@ -200,14 +200,44 @@ async fn concurrent_imports_cannot_share_the_same_free_storage() {
     assert_eq!(results, [None, Some("QUOTA_EXCEEDED".to_owned())]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn import_waits_for_an_upload_slot() {
+async fn start_with_one_upload_slot() -> Fixture {
     let configuration = "[limits]\nuploads_max = 1\n".to_owned();
     let fixture = Fixture::start_with(Settings { nodes: 1, configuration, ..Settings::default() })
         .await
         .with_groups()
         .await;
     fixture.cluster.create("other", "kv").await;
+    fixture
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn superseded_restore_names_the_cause() {
+    let fixture = start_with_one_upload_slot().await;
+    fixture.ok("backup create ARCHIVE --tenant test");
+    let client = Client::connect(fixture.cluster.addresses()).await.expect("a client");
+    let (address, header) = begin_import(&fixture, &client, "test/other").await.expect("an import");
+    let slot = client.upload_state_at(address, header).await.expect("an upload");
+    wait::until("the slot is taken", async || {
+        let page = send_request(address, "GET /metrics", "", b"").await.body;
+        if page.contains("\nquorate_uploads 1\n") { Ok(()) } else { Err(page) }
+    })
+    .await;
+    let restore = fixture.spawn("backup restore ARCHIVE test/pairs --replace");
+    wait::until("the restore has begun", async || {
+        let groups = fixture.ok("group list --all");
+        if groups.contains("test/pairs~") { Ok(()) } else { Err(groups) }
+    })
+    .await;
+    begin_import(&fixture, &client, "test/pairs").await.expect("an import");
+    drop(slot);
+    let output = restore.finish().await;
+    let error = "the unfinished import of test/pairs was deleted";
+    assert!(output.code > 0 && output.stderr.contains(error), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn import_waits_for_an_upload_slot() {
+    let fixture = start_with_one_upload_slot().await;
     let client = Client::connect(fixture.cluster.addresses()).await.expect("a client");
     let mut uploads = Vec::new();
     for group in ["test/pairs", "test/other"] {
