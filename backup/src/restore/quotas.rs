@@ -40,7 +40,7 @@ impl Restorer {
         for plan in plans {
             added = added.saturating_add(self.measure_within_caps(archive, plan, &quotas).await?);
         }
-        let used = tenant.stored_bytes.unwrap_or_default();
+        let used = used_bytes(tenant).unwrap_or_default();
         let needed = used.saturating_add(added);
         let Some(max) = quotas.stored_bytes_max.filter(|max| added > 0 && needed > *max) else {
             return Ok(());
@@ -79,9 +79,14 @@ impl Restorer {
     }
 }
 
+/// Returns the usage that counts against an import, if it is known.
+fn used_bytes(tenant: &Tenant) -> Option<u64> {
+    Some(tenant.stored_bytes?.saturating_sub(tenant.leaderless_bytes))
+}
+
 fn storage_remedy(tenant: &str, needed_bytes: u64) -> String {
     format!(
-        "purge deleted groups that you no longer need, delete groups whose nodes are lost, or as a cluster admin, run \
+        "purge deleted groups that you no longer need, or as a cluster admin, run \
          `quorate tenant quota {tenant} --update --stored-bytes {}`",
         needed_bytes.saturating_add(needed_bytes / HEADROOM_DIVISOR)
     )
@@ -94,11 +99,10 @@ pub(super) async fn explain_refusal(
     bytes: u64,
     error: BackupError,
 ) -> BackupError {
-    match client.list_tenants(group.split('/').next()).await.unwrap_or_default().first() {
-        Some(Tenant { name, stored_bytes: Some(used), .. }) => {
-            error.with_remedy(storage_remedy(name, used.saturating_add(bytes)))
-        }
-        _ => error,
+    let tenants = client.list_tenants(group.split('/').next()).await.unwrap_or_default();
+    match tenants.first().and_then(|tenant| Some((&tenant.name, used_bytes(tenant)?))) {
+        Some((name, used)) => error.with_remedy(storage_remedy(name, used.saturating_add(bytes))),
+        None => error,
     }
 }
 

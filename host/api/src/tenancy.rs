@@ -126,6 +126,7 @@ pub(super) fn tenant(
         commands_per_second: share.map(|share| share.used.commands),
         fuel_per_second: share.map(|share| share.used.fuel),
         stored_bytes: share.map(|share| share.stored.counted),
+        leaderless_bytes: share.map_or(0, |share| share.stored.leaderless),
         watches: share.map(|share| share.peak_resources.watches),
         connections: share.map(|share| share.peak_resources.connections),
         plugin_memory_bytes: share.map(|share| share.peak_resources.memory_bytes),

@@ -7,8 +7,8 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// The usage meter of each tenant that has replicas on this node. A replica looks up its meter once, when it
-/// is opened.
+/// The usage meter of each tenant that has replicas on this node, or is pinned. A replica looks up its meter once,
+/// when it is opened.
 #[derive(Debug, Default)]
 pub(crate) struct Meters {
     memory: MemoryByTenant,
@@ -38,7 +38,7 @@ impl Meters {
         *self.pinned.lock().unwrap_or_else(PoisonError::into_inner) = pinned;
     }
 
-    /// Returns all meters, after evicting those that no replica uses any more.
+    /// Returns all meters, after evicting those that are neither pinned nor used by a replica.
     pub(crate) fn all(&self) -> Vec<(String, Arc<Meter>)> {
         let mut meters = self.lock();
         meters.retain(|_, meter| Arc::strong_count(meter) > 1);

@@ -76,7 +76,7 @@ impl StorageAdmission {
     }
 
     fn quota_bytes(&self, name: &GroupName) -> Option<u64> {
-        self.cluster.catalog_state().access().tenant(name.tenant())?.quotas.stored_bytes_max
+        self.cluster.catalog_state().storage_quota(name.tenant())
     }
 
     /// Sums up the sizes of `groups`. A local replica stands in for a leader that does not respond. Without one, the

@@ -41,6 +41,8 @@ pub struct StoredBytes {
     pub unverified: u64,
     /// The part of `counted` that may be far too high, as after a restart or a split.
     pub outdated: u64,
+    /// The part of `counted` that belongs to groups without a leader. Only the catalog's leader knows it.
+    pub leaderless: u64,
     /// Whether any of the groups is marked as full.
     pub is_full: bool,
 }

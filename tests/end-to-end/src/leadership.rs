@@ -8,6 +8,17 @@ use serde_json::Value;
 const TRANSIENT_REASONS: [&str; 2] = ["TRANSFER_FAILED", "OUTCOME_UNKNOWN"];
 
 impl Cluster {
+    /// Waits until node 1 knows the catalog's leader, and returns its node ID.
+    pub async fn catalog_leader(&self) -> u64 {
+        wait::until("the catalog has a leader", || async {
+            match self.status(1).await?.catalog_leader_node {
+                0 => Err("the catalog has no leader".to_owned()),
+                node => Ok(node),
+            }
+        })
+        .await
+    }
+
     /// Makes `node` the leader of the group `test/GROUP`.
     ///
     /// # Panics

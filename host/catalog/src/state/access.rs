@@ -48,6 +48,12 @@ impl CatalogState {
         (to_u64(self.groups.live_count(tenant)), plugins.map(|plugin| plugin.bytes).sum())
     }
 
+    /// Returns a tenant's quota of stored bytes, if it has one.
+    #[must_use]
+    pub fn storage_quota(&self, tenant: &str) -> Option<u64> {
+        self.access().tenant(tenant)?.quotas.stored_bytes_max
+    }
+
     /// The groups that count towards a tenant's quota.
     pub(super) fn live_groups_of<'a>(&'a self, tenant: &'a str) -> impl Iterator<Item = &'a Group> {
         self.groups_of(tenant).filter(|group| !group.phase.is_deleted())

@@ -75,7 +75,7 @@ fn user_keys_above_quota<'a>(
         tenants.entry(group.name.tenant()).or_default().push(group);
     }
     tenants.into_iter().filter_map(|(tenant, groups)| {
-        let quota_bytes = state.access().tenant(tenant)?.quotas.stored_bytes_max?;
+        let quota_bytes = state.storage_quota(tenant)?;
         let limit = |group: &&Group| group.limits.idempotency_bytes_max;
         let bytes = groups.iter().map(limit).fold(0, u64::saturating_add);
         let (ranges, largest) = (groups.len() as u64, &groups.into_iter().max_by_key(limit)?.name);

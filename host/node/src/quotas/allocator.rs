@@ -6,7 +6,8 @@
 
 use quorate_catalog::CatalogState;
 use quorate_types::{
-    GroupId, NodeId, PerNodeResources, RateUsage, Rates, StoredBytes, TenantName, TenantShare, UsageByTenant,
+    GroupId, NodeId, PerNodeResources, RateUsage, Rates, StoredBytes, TenantName, TenantShare, TenantUsage,
+    UsageByTenant,
 };
 use std::{collections::BTreeMap, time::Duration};
 
@@ -22,9 +23,17 @@ const MIN_SHARE_DIVISOR: u64 = 10;
 /// quotas.
 #[derive(Debug, Default)]
 pub struct QuotaAllocator {
-    reports: BTreeMap<NodeId, UsageReport>,
-    /// The groups of the tenants with a storage quota.
-    groups: BTreeMap<TenantName, BTreeMap<GroupId, GroupSize>>,
+    term: u64,
+    reported_at: BTreeMap<NodeId, Duration>,
+    tenants: BTreeMap<TenantName, TenantReports>,
+}
+
+#[derive(Debug, Default)]
+struct TenantReports {
+    /// Omits idle nodes. Every node reports every tenant with a quota, so they would make each response quadratic.
+    by_node: BTreeMap<NodeId, TenantUsage>,
+    /// Empty without a storage quota.
+    groups: BTreeMap<GroupId, GroupSize>,
 }
 
 /// The last size that any node has reported for a group.
@@ -32,17 +41,21 @@ pub struct QuotaAllocator {
 struct GroupSize {
     reporter: NodeId,
     bytes: u64,
-    /// Whether that report had any size that may be far too high.
-    is_outdated: bool,
 }
 
-#[derive(Debug)]
-struct UsageReport {
-    received_at: Duration,
-    usage: UsageByTenant,
-}
+/// One tenant's part of the unexpired reports.
+type Uses<'a> = BTreeMap<NodeId, &'a TenantUsage>;
 
 impl QuotaAllocator {
+    /// Returns the allocator for the catalog's `term`. What it knew in an earlier term is discarded, because the nodes
+    /// have reported to other leaders since.
+    pub fn in_term(&mut self, term: u64) -> &mut Self {
+        if term != self.term {
+            *self = Self { term, ..Self::default() };
+        }
+        self
+    }
+
     /// Records a node's usage for all tenants, replacing its previous report.
     pub fn record_report(
         &mut self,
@@ -51,38 +64,31 @@ impl QuotaAllocator {
         node: NodeId,
         usage: UsageByTenant,
     ) {
-        self.reports.retain(|_, report| now.saturating_sub(report.received_at) <= REPORT_TTL);
-        if self.reports.is_empty() {
-            // A leader also reports to itself, so these sizes are from an earlier term.
-            self.groups.clear();
-        }
-        for (tenant, used) in usage.iter().filter(|(_, used)| !used.group_bytes.is_empty()) {
-            let sizes = self.groups.entry(tenant.clone()).or_default();
-            sizes.retain(|group, _| catalog.group(*group).is_some());
-            let is_outdated = used.stored.outdated > 0;
-            sizes.extend(
-                used.group_bytes
-                    .iter()
-                    .map(|(&group, &bytes)| (group, GroupSize { reporter: node, bytes, is_outdated })),
-            );
-        }
-        self.groups.retain(|name, _| {
-            catalog
-                .access()
-                .tenant(name.as_str())
-                .is_some_and(|tenant| tenant.quotas.stored_bytes_max.is_some())
+        self.reported_at.insert(node, now);
+        self.tenants.retain(|name, reports| {
+            reports.by_node.remove(&node);
+            if catalog.storage_quota(name.as_str()).is_none() {
+                reports.groups.clear();
+            }
+            catalog.access().tenant(name.as_str()).is_some()
         });
-        self.reports.insert(node, UsageReport { received_at: now, usage });
+        for (tenant, used) in usage {
+            let reports = self.tenants.entry(tenant).or_default();
+            if used == TenantUsage::default() {
+                continue;
+            }
+            reports.groups.retain(|group, _| catalog.group(*group).is_some());
+            let sizes =
+                used.group_bytes.iter().map(|(&group, &bytes)| (group, GroupSize { reporter: node, bytes }));
+            reports.groups.extend(sizes);
+            reports.by_node.insert(node, used);
+        }
     }
 
-    /// Returns the tenants that appear in any unexpired report, sorted by name.
+    /// Returns the tenants that any node has reported in this term, sorted by name.
     #[must_use]
-    pub fn tenants(&self, now: Duration) -> Vec<TenantName> {
-        let mut tenants: Vec<_> =
-            self.current_reports(now).flat_map(|(_, report)| report.usage.keys().cloned()).collect();
-        tenants.sort_unstable();
-        tenants.dedup();
-        tenants
+    pub fn tenants(&self) -> Vec<TenantName> {
+        self.tenants.keys().cloned().collect()
     }
 
     /// Returns the tenant's cluster-wide usage, and the share of its rate limits that `node` may use.
@@ -99,65 +105,61 @@ impl QuotaAllocator {
             .tenant(tenant.as_str())
             .map(|tenant| tenant.quotas.rates_max)
             .unwrap_or_default();
+        let unreported = TenantReports::default();
+        let reports = self.tenants.get(tenant).unwrap_or(&unreported);
+        let is_current =
+            |node| self.reported_at.get(node).is_some_and(|at| now.saturating_sub(*at) <= REPORT_TTL);
+        let uses: Uses<'_> = reports
+            .by_node
+            .iter()
+            .filter(|(node, _)| is_current(node))
+            .map(|(node, used)| (*node, used))
+            .collect();
         let usage_by_node = |item: fn(&Rates<RateUsage>) -> RateUsage| {
-            let uses = self
-                .current_reports(now)
-                .filter_map(|(node, report)| Some((*node, item(&report.usage.get(tenant)?.rates))));
-            uses.collect::<BTreeMap<_, _>>()
+            uses.iter().map(|(node, used)| (*node, item(&used.rates))).collect::<BTreeMap<_, _>>()
         };
         let (commands, fuel) = (usage_by_node(|uses| uses.commands), usage_by_node(|uses| uses.fuel));
-        let uses = || self.current_reports(now).filter_map(move |(_, report)| report.usage.get(tenant));
         let max_over_nodes = |item: fn(&PerNodeResources<u64>) -> u64| {
-            uses().map(|uses| item(&uses.resources)).max().unwrap_or_default()
+            uses.values().map(|used| item(&used.resources)).max().unwrap_or_default()
         };
+        let share = |max, uses| node_share(max, node, uses, self.reported_at.len());
         TenantShare {
             peak_resources: PerNodeResources {
                 watches: max_over_nodes(|held| held.watches),
                 connections: max_over_nodes(|held| held.connections),
                 memory_bytes: max_over_nodes(|held| held.memory_bytes),
             },
-            stored: self.stored(now, catalog, tenant),
+            stored: stored(catalog, &uses, &reports.groups),
             used: Rates { commands: sum(&commands), fuel: sum(&fuel) },
             local_shares: Rates {
-                commands: max.commands.map(|max| node_share(max, node, &commands)),
-                fuel: max.fuel.map(|max| node_share(max, node, &fuel)),
+                commands: max.commands.map(|max| share(max, &commands)),
+                fuel: max.fuel.map(|max| share(max, &fuel)),
             },
         }
     }
+}
 
-    fn stored(&self, now: Duration, catalog: &CatalogState, tenant: &TenantName) -> StoredBytes {
-        let uses: BTreeMap<_, _> = self
-            .current_reports(now)
-            .filter_map(|(node, report)| Some((*node, report.usage.get(tenant)?)))
-            .collect();
-        let (sizes, mut sum) = (self.groups.get(tenant), StoredBytes::default());
-        for used in uses.values() {
-            if sizes.is_none() || used.group_bytes.is_empty() {
-                sum.counted = sum.counted.saturating_add(used.stored.counted);
-            }
-            sum.unverified = sum.unverified.saturating_add(used.stored.unverified);
-            sum.outdated = sum.outdated.saturating_add(used.stored.outdated);
-            sum.is_full |= used.stored.is_full;
+fn stored(catalog: &CatalogState, uses: &Uses<'_>, sizes: &BTreeMap<GroupId, GroupSize>) -> StoredBytes {
+    let mut sum = StoredBytes::default();
+    for used in uses.values() {
+        if sizes.is_empty() || used.group_bytes.is_empty() {
+            sum.counted = sum.counted.saturating_add(used.stored.counted);
         }
-        for (group, size) in sizes.into_iter().flatten().filter(|(group, _)| catalog.group(**group).is_some())
-        {
-            if !uses.get(&size.reporter).is_some_and(|used| used.group_bytes.contains_key(group)) {
-                // Deleting a lost group must free its space, and must not have it purged.
-                if catalog.is_detached(*group) {
-                    continue;
-                }
-                if size.is_outdated {
-                    sum.outdated = sum.outdated.saturating_add(size.bytes);
-                }
+        sum.unverified = sum.unverified.saturating_add(used.stored.unverified);
+        sum.outdated = sum.outdated.saturating_add(used.stored.outdated);
+        sum.is_full |= used.stored.is_full;
+    }
+    for (group, size) in sizes.iter().filter(|(group, _)| catalog.group(**group).is_some()) {
+        if !uses.get(&size.reporter).is_some_and(|used| used.group_bytes.contains_key(group)) {
+            // Deleting a lost group must free its space, and must not have it purged.
+            if catalog.is_detached(*group) {
+                continue;
             }
-            sum.counted = sum.counted.saturating_add(size.bytes);
+            sum.leaderless = sum.leaderless.saturating_add(size.bytes);
         }
-        sum
+        sum.counted = sum.counted.saturating_add(size.bytes);
     }
-
-    fn current_reports(&self, now: Duration) -> impl Iterator<Item = (&NodeId, &UsageReport)> {
-        self.reports.iter().filter(move |(_, report)| now.saturating_sub(report.received_at) <= REPORT_TTL)
-    }
+    sum
 }
 
 fn sum(uses: &BTreeMap<NodeId, RateUsage>) -> u64 {
@@ -168,15 +170,15 @@ fn demand(usage: RateUsage) -> u64 {
     if usage.was_limited { u64::MAX } else { usage.used.saturating_add(usage.used / HEADROOM_DIVISOR) }
 }
 
-/// Returns the share of the rate limit `max` for `node`, by max-min fairness.
+/// Returns the share of the rate limit `max` for `node`, which is one of `nodes`, by max-min fairness.
 ///
 /// A node whose demand is below an equal share gets its demand, and the other nodes split the rest. Spare
 /// capacity is offered to every node in full: a node that starts to use it reports that within a second.
-fn node_share(max: u64, node: NodeId, uses: &BTreeMap<NodeId, RateUsage>) -> u64 {
+fn node_share(max: u64, node: NodeId, uses: &BTreeMap<NodeId, RateUsage>, nodes: usize) -> u64 {
     let own_demand = uses.get(&node).copied().map_or(0, demand);
     let mut demands: Vec<u64> = uses.values().copied().map(demand).collect();
     demands.sort_unstable();
-    let nodes = to_u64_saturating(demands.len()).max(1);
+    let nodes = to_u64_saturating(nodes).max(1);
     let mut remaining = max;
     for (index, demand) in demands.iter().enumerate() {
         let equal_share = remaining / to_u64_saturating(demands.len() - index);
@@ -202,7 +204,6 @@ mod tests {
     use super::*;
     use crate::quotas::{Meter, Traffic, enforcer::tests::cluster_with};
     use quorate_catalog::{Change, LifecycleChange, Quotas};
-    use quorate_types::TenantUsage;
 
     fn acme() -> TenantName {
         "acme".parse().expect("a valid name")
@@ -212,7 +213,7 @@ mod tests {
         let uses =
             (1..).map(NodeId).zip(uses.iter().map(|&(used, was_limited)| RateUsage { used, was_limited }));
         let uses: BTreeMap<_, _> = uses.collect();
-        uses.keys().map(|node| node_share(max, *node, &uses)).collect()
+        uses.keys().map(|node| node_share(max, *node, &uses, uses.len())).collect()
     }
 
     #[test]
@@ -232,7 +233,7 @@ mod tests {
     fn expired_reports_are_ignored() {
         let (mut allocator, second) = (QuotaAllocator::default(), Duration::from_secs(1));
         let rates = Rates { commands: RateUsage { used: 7, was_limited: true }, ..Rates::default() };
-        let stored = StoredBytes { counted: 100, unverified: 1, outdated: 3, is_full: true };
+        let stored = StoredBytes { counted: 100, unverified: 1, outdated: 3, leaderless: 0, is_full: true };
         let held = PerNodeResources { watches: 3, connections: 4, memory_bytes: 5 };
         let uses = TenantUsage { rates, stored, resources: held, ..TenantUsage::default() };
         let max = Rates { commands: Some(10), fuel: None };
@@ -243,7 +244,7 @@ mod tests {
         assert_eq!(shares(second * 3, 1).used.commands, 14);
         assert_eq!(
             shares(second * 3, 1).stored,
-            StoredBytes { counted: 200, unverified: 2, outdated: 6, is_full: true }
+            StoredBytes { counted: 200, unverified: 2, outdated: 6, leaderless: 0, is_full: true }
         );
         assert_eq!(
             shares(second * 3, 1).peak_resources,
@@ -253,7 +254,7 @@ mod tests {
         assert_eq!(shares(second * 3, 1).local_shares, Rates { commands: Some(5), fuel: None });
         assert_eq!(shares(second * 5, 2).used.commands, 7);
         assert_eq!(shares(second * 5, 2).local_shares.commands, Some(10));
-        assert!(allocator.tenants(second * 7).is_empty());
+        assert_eq!(shares(second * 7, 2).stored, StoredBytes::default());
     }
 
     /// Three nodes start one after another, and each is then saturated with commands.
@@ -308,16 +309,17 @@ mod tests {
             };
             allocator.record_report(Duration::ZERO, &cluster.catalog, NodeId(node), [(acme(), used)].into());
         }
-        let before_and_after_expiry = |catalog: &CatalogState| {
+        let sizes = |allocator: &QuotaAllocator, catalog: &CatalogState| {
             [REPORT_TTL, REPORT_TTL * 2].map(|now| {
-                let stored = allocator.stored(now, catalog, &acme());
-                (stored.counted, stored.outdated)
+                let stored = allocator.shares(now, catalog, NodeId(1), &acme()).stored;
+                (stored.counted, stored.outdated, stored.leaderless)
             })
         };
-        assert_eq!(before_and_after_expiry(&cluster.catalog), [(45, 1), (40, 40)]);
+        assert_eq!(sizes(&allocator, &cluster.catalog), [(45, 1, 0), (40, 0, 40)]);
         cluster.apply(Change::Lifecycle(LifecycleChange::Evict("acme/g2~2".parse().unwrap())));
-        assert_eq!(before_and_after_expiry(&cluster.catalog), [(40, 1), (40, 40)]);
-        allocator.record_report(REPORT_TTL * 2, &cluster.catalog, NodeId(1), UsageByTenant::new());
-        assert_eq!(allocator.stored(REPORT_TTL * 2, &cluster.catalog, &acme()).counted, 0, "a new term");
+        assert_eq!(sizes(&allocator, &cluster.catalog), [(40, 1, 0), (40, 0, 40)]);
+        allocator.in_term(0).record_report(REPORT_TTL * 2, &cluster.catalog, NodeId(1), UsageByTenant::new());
+        assert_eq!(sizes(&allocator, &cluster.catalog)[1], (40, 0, 40), "after a stall");
+        assert_eq!(sizes(allocator.in_term(1), &cluster.catalog), [(0, 0, 0); 2]);
     }
 }

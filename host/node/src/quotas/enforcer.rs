@@ -93,6 +93,7 @@ impl LocalTenant {
             counted: sum.counted.saturating_add(replica.stored_bytes()),
             unverified: sum.unverified.saturating_add(replica.size.unverified_bytes),
             outdated: sum.outdated.saturating_add(replica.outdated_bytes()),
+            leaderless: 0,
             is_full: sum.is_full || replica.applied.full.is_some(),
         })
     }
@@ -179,7 +180,7 @@ impl TenantState {
                 && (replica.kind == MachineKind::Store || memory.is_full == Some(false))
         });
         // A purge cannot be undone, so it needs sizes that are known.
-        let verified_bytes = stored.counted.saturating_sub(stored.outdated);
+        let verified_bytes = stored.counted.saturating_sub(stored.outdated).saturating_sub(stored.leaderless);
         let needs_storage = tenant.leaders().next().is_some()
             && max.is_some_and(|max| verified_bytes > if is_full { low_watermark(max) } else { max });
         effects.extend(self.eviction.measure(deleted.filter(|_| needs_storage)).map(QuotaEffect::Evict));
@@ -226,7 +227,7 @@ impl QuotaEnforcer {
             };
             let (mut stored, mut group_bytes) = (tenant.stored(), BTreeMap::new());
             if catalog.level() < Level::RELEASE_0_5 {
-                // A leader of release 0.4.0 passes on only this measure of doubt.
+                // A leader of release 0.4.0 drops `outdated`, so nodes read `unverified` in its place.
                 stored.unverified = stored.unverified.max(stored.outdated);
             } else if record.quotas.stored_bytes_max.is_some() {
                 group_bytes.extend(tenant.leaders().map(|replica| (replica.group, replica.stored_bytes())));

@@ -10,7 +10,7 @@ use quorate_replica::{
     tables::{Messages, Tables},
 };
 use quorate_storage::{ImportFailure, SnapshotImport};
-use quorate_types::{GroupId, GroupName, Level, MachineKind, ReplicaId};
+use quorate_types::{GroupId, GroupName, Level, MachineKind, ReplicaId, StoredBytes};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError, Weak},
@@ -103,6 +103,8 @@ impl Imports {
             .claim(group.id)
             .ok_or_else(|| invalid(&name, &"another upload is in progress"))?;
         let (permit, deadline) = (self.wait_for_slot(name.tenant()).await?, Deadline::after(STEP_TIMEOUT));
+        // Another import to the same name may have superseded this one during the wait.
+        self.find(&name, deadline).await?;
         let expected = self.groups.execution_selector.state_version(group.code(), deadline).await?;
         if state_version != expected {
             return Err(invalid(
@@ -239,9 +241,8 @@ impl Imports {
         name: &GroupName,
         deadline: Deadline,
     ) -> Result<Option<StorageQuota>, RequestError> {
-        let (state, tenant) = (self.cluster.catalog_state(), name.tenant());
-        let max = state.access().tenant(tenant).and_then(|tenant| tenant.quotas.stored_bytes_max);
-        let Some(max) = max else { return Ok(None) };
+        let tenant = name.tenant();
+        let Some(max) = self.cluster.catalog_state().storage_quota(tenant) else { return Ok(None) };
         let shares = loop {
             if let Some(shares) = self.quotas.cluster_usage(deadline).await {
                 break shares;
@@ -251,9 +252,10 @@ impl Imports {
                 return Err(RequestError::DeadlineExceeded { waiting_for, waited: deadline.elapsed() });
             }
         };
-        let used = shares.get(tenant).map_or(0, |share| share.stored.counted);
         // The usage includes the group that the import replaces. That group would otherwise be purged to free
-        // storage, and the restore could not be undone.
+        // storage, and the restore could not be undone. But a lost group must not prevent its own restore.
+        let StoredBytes { counted, leaderless, .. } = shares.get(tenant).copied().unwrap_or_default().stored;
+        let used = counted.saturating_sub(leaderless);
         Ok(Some(StorageQuota { max, available: max.saturating_sub(used) }))
     }
 }

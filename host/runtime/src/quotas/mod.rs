@@ -19,10 +19,11 @@ use crate::{
 };
 use management::ManagementLimiter;
 use quorate_catalog::CatalogState;
+use quorate_consensus::Role;
 use quorate_node::quotas::QuotaAllocator;
 use quorate_tls::ConnectionInfo;
 use quorate_transport::Background;
-use quorate_types::{NodeId, PerNodeResources, TenantName, TenantShares, UsageByTenant};
+use quorate_types::{GroupId, NodeId, PerNodeResources, TenantName, TenantShares, UsageByTenant};
 use slots::SlotPool;
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -245,18 +246,17 @@ impl TenantQuotas {
     /// Records the `usage` that `node` reports, if any, and returns that node's quota shares. Returns `None`
     /// if this node does not lead the catalog.
     pub(crate) fn shares_for_node(&self, node: NodeId, usage: Option<UsageByTenant>) -> Option<TenantShares> {
-        if self.catalog.leader() != Some(self.cluster.node()) {
-            return None;
-        }
-        let (now, state) = (clock::monotonic(), self.cluster.catalog_state());
         let mut allocator = self.allocator.lock().unwrap_or_else(PoisonError::into_inner);
+        let role = self.registry.raft_role(GroupId::CATALOG).filter(|role| role.role == Role::Leader)?;
+        let (now, state) = (clock::monotonic(), self.cluster.catalog_state());
+        let allocator = allocator.in_term(role.term);
         let tenants: Vec<TenantName> = match usage {
             Some(usage) => {
                 let tenants = usage.keys().cloned().collect();
                 allocator.record_report(now, &state, node, usage);
                 tenants
             }
-            None => allocator.tenants(now),
+            None => allocator.tenants(),
         };
         let shares = tenants.into_iter().map(|tenant| {
             let share = allocator.shares(now, &state, node, &tenant);
@@ -266,7 +266,7 @@ impl TenantQuotas {
     }
 
     /// Returns the tenants' cluster-wide usage, or `None` if the catalog's leader is unavailable. Tenants
-    /// that use nothing are omitted.
+    /// that use nothing may be omitted.
     pub async fn cluster_usage(&self, deadline: Deadline) -> Option<TenantShares> {
         self.request_shares(None, deadline.at_most(LEADER_CALL_TIMEOUT)).await
     }

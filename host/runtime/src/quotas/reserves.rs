@@ -11,11 +11,7 @@ impl TenantQuotas {
     /// # Errors
     /// If it has used up both its storage quota and the reserve.
     pub async fn admit_reserve(&self, tenant: &str, deadline: Deadline) -> Result<(), RequestError> {
-        let state = self.cluster.catalog_state();
-        let Some(max) = state.access().tenant(tenant).and_then(|tenant| tenant.quotas.stored_bytes_max)
-        else {
-            return Ok(());
-        };
+        let Some(max) = self.cluster.catalog_state().storage_quota(tenant) else { return Ok(()) };
         let shares = self.cluster_usage(deadline).await.unwrap_or_default();
         let bytes = shares.get(tenant).map_or(0, |share| share.stored.counted);
         if !QuotaFull::exceeds_reserve(bytes, max) {

@@ -201,6 +201,8 @@ struct TenantReport {
     plugin_bytes_max: Option<u64>,
     stored_bytes: Option<u64>,
     stored_bytes_max: Option<u64>,
+    /// The part of `stored_bytes` that belongs to groups without a leader.
+    leaderless_bytes: u64,
     commands_per_second: Option<u64>,
     commands_per_second_max: Option<u64>,
     fuel_per_second: Option<u64>,
@@ -242,6 +244,7 @@ impl From<Tenant> for TenantReport {
             plugin_bytes_max,
             stored_bytes: tenant.stored_bytes,
             stored_bytes_max,
+            leaderless_bytes: tenant.leaderless_bytes,
             commands_per_second: tenant.commands_per_second,
             commands_per_second_max,
             fuel_per_second: tenant.fuel_per_second,
@@ -266,6 +269,14 @@ impl TenantReport {
 
     fn plugins(&self) -> String {
         Self::usage(Some(self.plugin_bytes), self.plugin_bytes_max, size)
+    }
+
+    fn stored(&self) -> String {
+        let usage = Self::usage(self.stored_bytes, self.stored_bytes_max, size);
+        match self.leaderless_bytes {
+            0 => usage,
+            bytes => format!("{usage}, including {} in groups without a leader", size(bytes)),
+        }
     }
 
     /// Describes a usage and its quota, formatting each number with `format_value`.
@@ -294,7 +305,7 @@ impl Report for TenantReport {
             self.state(),
             self.groups(),
             self.plugins(),
-            Self::usage(self.stored_bytes, self.stored_bytes_max, size),
+            self.stored(),
             Self::usage(self.commands_per_second, self.commands_per_second_max, count),
             Self::usage(self.fuel_per_second, self.fuel_per_second_max, count),
             Self::usage(self.watches, self.watches_max, count),

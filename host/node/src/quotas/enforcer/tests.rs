@@ -127,3 +127,21 @@ fn outdated_size_on_another_node_purges_nothing_under_a_leader_of_the_previous_r
     };
     assert_eq!([true, false].map(purges), [false, true]);
 }
+
+#[test]
+fn group_without_a_leader_purges_nothing() {
+    let catalog = cluster_with(Quotas { stored_bytes_max: Some(100), ..Quotas::default() }).catalog;
+    let purges = |leaderless| {
+        let tenant = LocalTenant { replicas: vec![leader(GroupId(2), 60)], ..LocalTenant::default() };
+        let (tenants, mut enforcer) =
+            (LocalTenants::from([("acme".to_owned(), tenant)]), QuotaEnforcer::default());
+        let stored = StoredBytes { counted: 120, leaderless, ..StoredBytes::default() };
+        let shares = [("acme".parse().unwrap(), TenantShare { stored, ..TenantShare::default() })].into();
+        let pass = |_| {
+            enforcer.report(Duration::ZERO, &catalog, &tenants);
+            enforcer.enforce(Now::default(), &catalog, &tenants, Some(&shares))
+        };
+        (0..4).flat_map(pass).any(|effect| matches!(effect, QuotaEffect::Evict(_)))
+    };
+    assert_eq!([60, 0].map(purges), [false, true]);
+}

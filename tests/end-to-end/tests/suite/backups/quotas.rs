@@ -129,3 +129,26 @@ async fn purge_makes_room_for_a_restore_at_once() {
     fixture.ok("group delete test/pairs --purge");
     fixture.ok("backup restore ARCHIVE test/pairs");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_group_counts_but_does_not_prevent_its_own_restore() {
+    for selection in ["test/pairs", "--tenant test"] {
+        let mut fixture = Fixture::start(3).await;
+        let lost = fixture.cluster.catalog_leader().await % 3 + 1;
+        fixture.cluster.upload("kv").await;
+        fixture.cluster.create_on("pairs", "kv", &[lost]).await;
+        fixture.ok("tenant create test");
+        fixture.ok("tenant quota test --stored-bytes 30000");
+        fill(&fixture, "pairs");
+        fixture.ok("backup create ARCHIVE --tenant test");
+        await_usage(&fixture).await;
+        fixture.cluster.node_mut(lost).kill();
+        wait::until("the tenant has a group without a leader", async || {
+            let tenant = fixture.ok("tenant describe test");
+            if tenant.contains("KiB in groups without a leader") { Ok(()) } else { Err(tenant) }
+        })
+        .await;
+        fixture.ok(&format!("backup restore ARCHIVE {selection} --replace --nodes {}", lost % 3 + 1));
+        assert_eq!(fixture.ok("query test/pairs 'get large'").len() as u64, GROUP_BYTES);
+    }
+}

@@ -97,21 +97,10 @@ async fn highest_priority_node_leads_whenever_it_is_up() {
     assert!(output.code == 1 && output.stderr.contains("MEMBER_NOT_FOUND"), "{output:?}");
 }
 
-/// Waits until the catalog has a leader, and returns its node ID.
-async fn catalog_leader(cluster: &Cluster) -> u64 {
-    wait::until("the catalog has a leader", || async {
-        match cluster.status(1).await?.catalog_leader_node {
-            0 => Err("the catalog has no leader".to_owned()),
-            node => Ok(node),
-        }
-    })
-    .await
-}
-
 #[tokio::test]
 async fn catalog_leadership_moves_on_request_and_to_highest_priority_node() {
     let cluster = Cluster::start().await;
-    let target = 1 + catalog_leader(&cluster).await % 3;
+    let target = 1 + cluster.catalog_leader().await % 3;
     let moved = cluster.run_transfer(&["quorate/catalog", "--to", &target.to_string()]).await;
     assert_eq!(moved["leader_node"], target, "{moved}");
     let preferred = 1 + target % 3;
@@ -119,7 +108,7 @@ async fn catalog_leadership_moves_on_request_and_to_highest_priority_node() {
     let arguments = ["group", "priority", "quorate/catalog", "--node", &node, "--priority", "200"];
     assert_eq!(cluster.quorate(&arguments).code, 0);
     wait::until("the preferred node leads", || async {
-        match catalog_leader(&cluster).await {
+        match cluster.catalog_leader().await {
             leader if leader == preferred => Ok(()),
             leader => Err(format!("node {leader} leads")),
         }

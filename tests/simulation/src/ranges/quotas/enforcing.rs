@@ -90,8 +90,9 @@ impl Simulation {
                 && (*leader == node || self.reachable(node).contains(leader))
         })?;
         let (now, catalog) = (self.clocks(leader).monotonic, self.node_catalog(leader));
-        let (allocator, tenant) =
-            (&mut self.running(leader)?.quotas.allocator, catalog.access().tenant(TENANT)?);
+        let (running, tenant) = (self.running(leader)?, catalog.access().tenant(TENANT)?);
+        let term = running.replicas.get(&GroupId::CATALOG)?.raft_role().term;
+        let allocator = running.quotas.allocator.in_term(term);
         allocator.record_report(now, &catalog, node, usage);
         let share = allocator.shares(now, &catalog, node, &tenant.name);
         (!self.ranges.random.chance(self.faults.drop_per_mille))
