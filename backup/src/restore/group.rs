@@ -5,6 +5,7 @@ use super::{
     import::{Import, require_group},
     messages,
     plugins::Plugins,
+    quotas::purge_warning,
     refused,
     retained::{self, Inherited},
     selection::Selection,
@@ -153,10 +154,13 @@ impl Restorer {
         mut plan: GroupPlan,
     ) -> Result<RestoredGroup, BackupError> {
         let mut warnings = mem::take(&mut plan.warnings);
+        let tenant = self.cancellable(async { Ok(self.tenant_before_replacing(&plan).await) }).await?;
         loop {
             let error = match Box::pin(self.try_import(archive, &plan)).await {
                 Ok(restored) => {
                     warnings.extend_from_slice(&restored.warnings);
+                    let tenant = tenant.filter(|_| restored.replaced.is_some());
+                    warnings.extend(tenant.and_then(|tenant| purge_warning(&tenant, restored.state_bytes)));
                     return Ok(RestoredGroup { warnings, ..restored });
                 }
                 Err(error) => error,

@@ -53,6 +53,14 @@ impl Restorer {
             .with_remedy(storage_remedy(name, needed)))
     }
 
+    /// Reads the usage that [`purge_warning`] needs, before a group is replaced.
+    pub(super) async fn tenant_before_replacing(&self, plan: &GroupPlan) -> Option<Tenant> {
+        if !self.options.replace {
+            return None;
+        }
+        self.client.list_tenants(Some(plan.name.tenant())).await.ok()?.pop()
+    }
+
     /// Returns the bytes that a new group will store. Fails if its limits exceed the tenant's caps.
     async fn measure_within_caps(&self, archive: &Archive, plan: &GroupPlan, quotas: &Quotas) -> Result<u64> {
         let points: Vec<_> = match &plan.selection {
@@ -85,11 +93,26 @@ fn used_bytes(tenant: &Tenant) -> Option<u64> {
 }
 
 fn storage_remedy(tenant: &str, needed_bytes: u64) -> String {
+    format!("purge deleted groups that you no longer need, or {}", raise_quota(tenant, needed_bytes))
+}
+
+fn raise_quota(tenant: &str, needed_bytes: u64) -> String {
     format!(
-        "purge deleted groups that you no longer need, or as a cluster admin, run \
-         `quorate tenant quota {tenant} --update --stored-bytes {}`",
+        "as a cluster admin, run `quorate tenant quota {tenant} --update --stored-bytes {}`",
         needed_bytes.saturating_add(needed_bytes / HEADROOM_DIVISOR)
     )
+}
+
+/// Warns if a replacement of `bytes` fits only while some of the tenant's groups have no leader.
+pub(super) fn purge_warning(tenant: &Tenant, bytes: u64) -> Option<String> {
+    let needed = tenant.stored_bytes?.saturating_add(bytes);
+    (tenant.leaderless_bytes > 0 && needed > tenant.quotas.as_ref()?.stored_bytes_max?).then(|| {
+        format!(
+            "once the groups without a leader return, the storage quota will purge the replaced group within \
+             seconds; to keep it, {}",
+            raise_quota(&tenant.name, needed)
+        )
+    })
 }
 
 /// Names a sufficient quota after the storage quota has refused `bytes` for `group`. The node sees only a part of them.

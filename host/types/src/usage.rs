@@ -47,6 +47,14 @@ pub struct StoredBytes {
     pub is_full: bool,
 }
 
+impl StoredBytes {
+    /// Returns the usage that can keep a new group out. An outage must not prevent the restore of a lost group.
+    #[must_use]
+    pub fn with_leaders(self) -> u64 {
+        self.counted.saturating_sub(self.leaderless)
+    }
+}
+
 /// A tenant's usage on one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TenantUsage {

@@ -9,7 +9,11 @@ use quorate_types::{
     GroupId, NodeId, PerNodeResources, RateUsage, Rates, StoredBytes, TenantName, TenantShare, TenantUsage,
     UsageByTenant,
 };
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    cell::LazyCell,
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 /// A node's usage report expires after this time, and only the sizes of its groups still count.
 const REPORT_TTL: Duration = Duration::from_secs(3);
@@ -149,10 +153,15 @@ fn stored(catalog: &CatalogState, uses: &Uses<'_>, sizes: &BTreeMap<GroupId, Gro
         sum.outdated = sum.outdated.saturating_add(used.stored.outdated);
         sum.is_full |= used.stored.is_full;
     }
-    for (group, size) in sizes.iter().filter(|(group, _)| catalog.group(**group).is_some()) {
-        if !uses.get(&size.reporter).is_some_and(|used| used.group_bytes.contains_key(group)) {
-            // Deleting a lost group must free its space, and must not have it purged.
-            if catalog.is_detached(*group) {
+    let groups = || sizes.iter().filter_map(|(id, size)| Some((catalog.group(*id)?, size)));
+    let replaced = LazyCell::new(|| {
+        groups().filter_map(|(group, _)| group.origin.as_ref()?.replaces).collect::<BTreeSet<_>>()
+    });
+    for (group, size) in groups() {
+        if !uses.get(&size.reporter).is_some_and(|used| used.group_bytes.contains_key(&group.id)) {
+            // Deleting or replacing a lost group must free its space.
+            let whole = catalog.sharded_of(group).map_or(group.id, |sharded| sharded.record.id);
+            if catalog.is_detached(group.id) || replaced.contains(&whole) {
                 continue;
             }
             sum.leaderless = sum.leaderless.saturating_add(size.bytes);
@@ -202,8 +211,12 @@ fn to_u64_saturating(number: usize) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::quotas::{Meter, Traffic, enforcer::tests::cluster_with};
-    use quorate_catalog::{Change, LifecycleChange, Quotas};
+    use crate::{
+        placement::tests::cluster::Cluster,
+        quotas::{Meter, Traffic, enforcer::tests::cluster_with},
+    };
+    use quorate_catalog::{Change, ImportSource, LifecycleChange, NewImport, Quotas};
+    use quorate_replica::ports::StateDigest;
 
     fn acme() -> TenantName {
         "acme".parse().expect("a valid name")
@@ -321,5 +334,33 @@ mod tests {
         allocator.in_term(0).record_report(REPORT_TTL * 2, &cluster.catalog, NodeId(1), UsageByTenant::new());
         assert_eq!(sizes(&allocator, &cluster.catalog)[1], (40, 0, 40), "after a stall");
         assert_eq!(sizes(allocator.in_term(1), &cluster.catalog), [(0, 0, 0); 2]);
+    }
+
+    #[test]
+    fn lost_group_stops_counting_once_its_replacement_does() {
+        let counted = |replace, name| {
+            let mut cluster = cluster_with(Quotas { stored_bytes_max: Some(100), ..Quotas::default() });
+            let group = Cluster::new_group(name, [1, 2, 3]);
+            let source = ImportSource {
+                cluster: "old".into(),
+                group: GroupId(1),
+                name: group.name.clone(),
+                index: 1,
+                term: 1,
+                time_ms: 1,
+                digest: StateDigest([0; 32]),
+                previous_plugins: Vec::new(),
+            };
+            let import = NewImport { group, source, replace, paused: false };
+            cluster.apply(Change::Lifecycle(LifecycleChange::BeginImport(Box::new(import))));
+            let mut allocator = QuotaAllocator::default();
+            for (group, bytes) in [(1, 60), (3, 50)] {
+                let used =
+                    TenantUsage { group_bytes: [(GroupId(group), bytes)].into(), ..TenantUsage::default() };
+                allocator.record_report(Duration::ZERO, &cluster.catalog, NodeId(1), [(acme(), used)].into());
+            }
+            allocator.shares(Duration::ZERO, &cluster.catalog, NodeId(1), &acme()).stored.counted
+        };
+        assert_eq!([counted(true, 1), counted(false, 9)], [50, 110]);
     }
 }

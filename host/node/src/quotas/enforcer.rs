@@ -180,7 +180,7 @@ impl TenantState {
                 && (replica.kind == MachineKind::Store || memory.is_full == Some(false))
         });
         // A purge cannot be undone, so it needs sizes that are known.
-        let verified_bytes = stored.counted.saturating_sub(stored.outdated).saturating_sub(stored.leaderless);
+        let verified_bytes = stored.with_leaders().saturating_sub(stored.outdated);
         let needs_storage = tenant.leaders().next().is_some()
             && max.is_some_and(|max| verified_bytes > if is_full { low_watermark(max) } else { max });
         effects.extend(self.eviction.measure(deleted.filter(|_| needs_storage)).map(QuotaEffect::Evict));

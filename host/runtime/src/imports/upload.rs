@@ -10,7 +10,7 @@ use quorate_replica::{
     tables::{Messages, Tables},
 };
 use quorate_storage::{ImportFailure, SnapshotImport};
-use quorate_types::{GroupId, GroupName, Level, MachineKind, ReplicaId, StoredBytes};
+use quorate_types::{GroupId, GroupName, Level, MachineKind, ReplicaId};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError, Weak},
@@ -253,9 +253,8 @@ impl Imports {
             }
         };
         // The usage includes the group that the import replaces. That group would otherwise be purged to free
-        // storage, and the restore could not be undone. But a lost group must not prevent its own restore.
-        let StoredBytes { counted, leaderless, .. } = shares.get(tenant).copied().unwrap_or_default().stored;
-        let used = counted.saturating_sub(leaderless);
+        // storage, and the restore could not be undone.
+        let used = shares.get(tenant).map_or(0, |share| share.stored.with_leaders());
         Ok(Some(StorageQuota { max, available: max.saturating_sub(used) }))
     }
 }

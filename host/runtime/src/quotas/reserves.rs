@@ -13,7 +13,7 @@ impl TenantQuotas {
     pub async fn admit_reserve(&self, tenant: &str, deadline: Deadline) -> Result<(), RequestError> {
         let Some(max) = self.cluster.catalog_state().storage_quota(tenant) else { return Ok(()) };
         let shares = self.cluster_usage(deadline).await.unwrap_or_default();
-        let bytes = shares.get(tenant).map_or(0, |share| share.stored.counted);
+        let bytes = shares.get(tenant).map_or(0, |share| share.stored.with_leaders());
         if !QuotaFull::exceeds_reserve(bytes, max) {
             return Ok(());
         }

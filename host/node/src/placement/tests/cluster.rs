@@ -109,20 +109,24 @@ impl Cluster {
             stored_on: vec![DRIVER],
         }));
         for (id, nodes) in (1..).zip(groups) {
-            cluster.apply(Change::CreateGroup(NewGroup {
-                name: format!("acme/g{id}").parse().unwrap(),
-                plugin: "acme/kv@1".parse().unwrap(),
-                nodes: nodes.map(NodeId).to_vec(),
-                witnesses: Vec::new(),
-                placement: GroupPlacement::default(),
-                execution: ExecutionVersion::V2,
-                limits: GroupLimits::default(),
-                checkpoints: CheckpointMode::Inline,
-                freeze_after_traps: 0,
-            }));
+            cluster.apply(Change::CreateGroup(Self::new_group(id, *nodes)));
             cluster.groups.insert(GroupId(id), (NodeId(nodes[0]), sample(GroupId(id))));
         }
         cluster
+    }
+
+    pub(crate) fn new_group(id: u64, nodes: [u64; 3]) -> NewGroup {
+        NewGroup {
+            name: format!("acme/g{id}").parse().unwrap(),
+            plugin: "acme/kv@1".parse().unwrap(),
+            nodes: nodes.map(NodeId).to_vec(),
+            witnesses: Vec::new(),
+            placement: GroupPlacement::default(),
+            execution: ExecutionVersion::V2,
+            limits: GroupLimits::default(),
+            checkpoints: CheckpointMode::Inline,
+            freeze_after_traps: 0,
+        }
     }
 
     /// Creates a cluster of four nodes with three replicas and one leader each, which the driver has already

@@ -2,7 +2,7 @@
 
 use super::Fixture;
 use quorate_client::{ClientConfig, reason};
-use quorate_end_to_end::wait;
+use quorate_end_to_end::{Settings, wait};
 
 const GROUP_BYTES: u64 = 25_000;
 
@@ -130,25 +130,40 @@ async fn purge_makes_room_for_a_restore_at_once() {
     fixture.ok("backup restore ARCHIVE test/pairs");
 }
 
+/// Starts a tenant whose group `pairs` has lost its quorum. Returns a node that still has a replica of it.
+async fn tenant_with_lost_group() -> (Fixture, u64) {
+    // A new leader of the catalog would not know the group's size.
+    let configuration = "[timeouts]\nelection_ms = 10000\n".to_owned();
+    let mut fixture = Fixture::start_with(Settings { nodes: 3, configuration, ..Settings::default() }).await;
+    let survivor = fixture.cluster.catalog_leader().await;
+    let lost = survivor % 3 + 1;
+    fixture.cluster.upload("kv").await;
+    fixture.cluster.create_on("pairs", "kv", &[lost, survivor]).await;
+    fixture.cluster.transfer_leadership("pairs", lost).await;
+    fixture.ok("tenant create test");
+    fixture.ok("tenant quota test --stored-bytes 30000");
+    fill(&fixture, "pairs");
+    fixture.ok("backup create ARCHIVE --tenant test");
+    await_usage(&fixture).await;
+    fixture.cluster.node_mut(lost).kill();
+    wait::until("the tenant has a group without a leader", async || {
+        let tenant = fixture.ok("tenant describe test");
+        if tenant.contains("KiB in groups without a leader") { Ok(()) } else { Err(tenant) }
+    })
+    .await;
+    (fixture, survivor)
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn lost_group_counts_but_does_not_prevent_its_own_restore() {
-    for selection in ["test/pairs", "--tenant test"] {
-        let mut fixture = Fixture::start(3).await;
-        let lost = fixture.cluster.catalog_leader().await % 3 + 1;
-        fixture.cluster.upload("kv").await;
-        fixture.cluster.create_on("pairs", "kv", &[lost]).await;
-        fixture.ok("tenant create test");
-        fixture.ok("tenant quota test --stored-bytes 30000");
-        fill(&fixture, "pairs");
-        fixture.ok("backup create ARCHIVE --tenant test");
-        await_usage(&fixture).await;
-        fixture.cluster.node_mut(lost).kill();
-        wait::until("the tenant has a group without a leader", async || {
-            let tenant = fixture.ok("tenant describe test");
-            if tenant.contains("KiB in groups without a leader") { Ok(()) } else { Err(tenant) }
-        })
-        .await;
-        fixture.ok(&format!("backup restore ARCHIVE {selection} --replace --nodes {}", lost % 3 + 1));
-        assert_eq!(fixture.ok("query test/pairs 'get large'").len() as u64, GROUP_BYTES);
-    }
+async fn lost_group_counts_but_does_not_prevent_its_replacement() {
+    let (fixture, survivor) = tenant_with_lost_group().await;
+    let report = fixture.json(&format!("backup restore ARCHIVE --tenant test --replace --nodes {survivor}"));
+    assert!(report.to_string().contains("will purge the replaced group"), "{report}");
+    assert_eq!(fixture.ok("query test/pairs 'get large'").len() as u64, GROUP_BYTES);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_group_does_not_prevent_its_restore_under_another_name() {
+    let (fixture, survivor) = tenant_with_lost_group().await;
+    fixture.ok(&format!("backup restore ARCHIVE test/pairs --as test/copy --nodes {survivor}"));
 }
