@@ -5,7 +5,6 @@ use super::{
     import::{Import, require_group},
     messages,
     plugins::Plugins,
-    quotas::purge_warning,
     refused,
     retained::{self, Inherited},
     selection::Selection,
@@ -24,7 +23,7 @@ use quorate_proto::{
     v1::{BeginImportRequest, CreateGroupRequest, GroupSource},
 };
 use quorate_types::GroupName;
-use std::{collections::BTreeSet, mem, sync::Arc};
+use std::{collections::BTreeSet, mem, slice, sync::Arc};
 
 /// How far the target cluster's clock may be behind the archive without a warning.
 const CLOCK_SKEW_MS_MAX: u64 = 1_000;
@@ -139,9 +138,13 @@ impl Restorer {
         archive: &Archive,
         plan: GroupPlan,
     ) -> Result<RestoredGroup, BackupError> {
-        let result = self.import(archive, plan).await;
-        if result.is_err() {
-            self.remove_published_plugins().await;
+        let mut result = self.import(archive, plan).await;
+        match &mut result {
+            Ok(restored) => {
+                let warnings = self.lost_group_warnings(slice::from_ref(restored)).await;
+                restored.warnings.extend(warnings);
+            }
+            Err(_) => self.remove_published_plugins().await,
         }
         result
     }
@@ -154,13 +157,10 @@ impl Restorer {
         mut plan: GroupPlan,
     ) -> Result<RestoredGroup, BackupError> {
         let mut warnings = mem::take(&mut plan.warnings);
-        let tenant = self.cancellable(async { Ok(self.tenant_before_replacing(&plan).await) }).await?;
         loop {
             let error = match Box::pin(self.try_import(archive, &plan)).await {
                 Ok(restored) => {
                     warnings.extend_from_slice(&restored.warnings);
-                    let tenant = tenant.filter(|_| restored.replaced.is_some());
-                    warnings.extend(tenant.and_then(|tenant| purge_warning(&tenant, restored.state_bytes)));
                     return Ok(RestoredGroup { warnings, ..restored });
                 }
                 Err(error) => error,

@@ -4,7 +4,7 @@
 //! restored group and one that is being replaced.
 
 use super::{RestoreReport, Restorer, group::GroupPlan};
-use crate::{BackupError, Result, capture::poll_node, nodes};
+use crate::{BackupError, Result, archive::logical_identity, capture::poll_node, nodes};
 use futures::future::join_all;
 use quorate_proto::v1::{FollowCursor, Group, follow_response::Part};
 use quorate_types::Level;
@@ -13,10 +13,10 @@ use std::{
     sync::Arc,
 };
 
-/// The evidence that a tenant's live groups use messages.
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// The evidence that a live group uses messages, from weakest to strongest.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum MessageUse {
-    /// No replica of some group reported its state.
+    /// No replica reported its state.
     Possible,
     Confirmed,
 }
@@ -78,20 +78,20 @@ impl JointStart {
     }
 }
 
-fn tenant_of(group: &str) -> &str {
+pub(super) fn tenant_of(group: &str) -> &str {
     group.split_once('/').map_or(group, |(tenant, _)| tenant)
 }
 
 impl Restorer {
-    /// Returns the tenants in which one of the live `groups` may use messages, which its backup need not show.
-    pub(super) async fn tenants_using_messages<'a>(
+    /// Returns the names of the live `groups` that may use messages, which their backups need not show.
+    pub(super) async fn groups_using_messages<'a>(
         &self,
         groups: &'a [Group],
     ) -> BTreeMap<&'a str, MessageUse> {
-        let mut tenants = BTreeMap::new();
-        let Some(first) = groups.first() else { return tenants };
+        let mut senders = BTreeMap::new();
+        let Some(first) = groups.first() else { return senders };
         if self.read_level(tenant_of(&first.name)).await.is_ok_and(|level| level < Level::RELEASE_0_4) {
-            return tenants;
+            return senders;
         }
         let mut hosted = BTreeMap::<_, Vec<_>>::new();
         for group in groups {
@@ -117,14 +117,14 @@ impl Restorer {
             }
         }
         for group in groups.iter().filter(|group| !group.members.is_empty()) {
-            let tenant = tenant_of(&group.name);
+            let Some((name, _)) = logical_identity(group) else { continue };
             match using.get(&group.id) {
-                Some(true) => _ = tenants.insert(tenant, MessageUse::Confirmed),
+                Some(true) => _ = senders.insert(name, MessageUse::Confirmed),
                 Some(false) => {}
-                None => _ = tenants.entry(tenant).or_insert(MessageUse::Possible),
+                None => _ = senders.entry(name).or_insert(MessageUse::Possible),
             }
         }
-        tenants
+        senders
     }
 
     /// Resumes the groups, unless one of them failed. Not cancellable, because a later run would leave the rest paused.

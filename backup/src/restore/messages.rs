@@ -1,6 +1,6 @@
 //! Selects the messages that a new group inherits.
 
-use super::{Restorer, group::GroupPlan, joint_start::MessageUse};
+use super::{Restorer, group::GroupPlan, joint_start::MessageUse, report::list_names};
 use crate::{
     Result,
     archive::{RestorePoint, logical_identity},
@@ -102,6 +102,24 @@ pub(super) fn warnings(
     warnings
 }
 
+/// Warns about the live `senders` of a tenant that its restore leaves as they are, such as those created after the backup.
+pub(super) fn outsiders_warning<'a>(
+    senders: impl Iterator<Item = &'a str>,
+    selected: &[GroupPlan],
+) -> Option<String> {
+    let mut outsiders: BTreeSet<_> = senders.map(str::to_owned).collect();
+    for plan in selected {
+        outsiders.remove(&plan.name.to_string());
+    }
+    (!outsiders.is_empty()).then(|| {
+        format!(
+            "these groups are not restored, and keep the effects of any messages that the restored groups have \
+             forgotten: {}; check them, or delete them if they should not exist at the restored point",
+            list_names(outsiders)
+        )
+    })
+}
+
 /// The state does not show which calls were made after it, so every plugin that can send gets the warning.
 fn repeated_calls_warning(plan: &GroupPlan, point: &RestorePoint) -> String {
     let (name, source) = (&plan.name, point.history.id.name.logical());
@@ -142,7 +160,7 @@ impl Restorer {
         let (tenant, text) = (name.tenant(), name.to_string());
         let mut ranges = self.client.list_groups_and_ranges(Some(tenant), false).await.ok()?;
         ranges.retain(|range| logical_identity(range).is_some_and(|(owner, _)| owner == text));
-        let has = match self.tenants_using_messages(&ranges).await.get(tenant)? {
+        let has = match self.groups_using_messages(&ranges).await.get(&*text)? {
             MessageUse::Confirmed => "has",
             MessageUse::Possible => "may have",
         };

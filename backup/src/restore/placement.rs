@@ -37,6 +37,14 @@ impl Restorer {
             .map(|node| node.id)
     }
 
+    /// Whether too many of a group's nodes were down, when the restore began, for it to have a leader.
+    pub(super) fn has_lost_quorum(&self, group: &Group) -> bool {
+        let is_down = |id: &&u64| self.nodes.iter().any(|node| node.id == **id && !node.reachable);
+        let voters =
+            [MemberRole::Voter, MemberRole::Witness].map(|role| nodes_with_role(group, role)).concat();
+        !voters.is_empty() && 2 * voters.iter().filter(is_down).count() >= voters.len()
+    }
+
     /// Refuses a requested placement that the cluster cannot provide.
     pub(super) fn check_placement(&self) -> Result<(), BackupError> {
         let placement = &self.options.placement;

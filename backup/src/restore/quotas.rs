@@ -2,12 +2,15 @@
 //!
 //! The cluster checks each import on its own. A refusal midway would leave the groups at different times, and paused.
 
-use super::{Restorer, group::GroupPlan, retained, selection::Selection};
+use super::{
+    RestoredGroup, Restorer, group::GroupPlan, joint_start::tenant_of, report::list_names, retained,
+    selection::Selection,
+};
 use crate::{BackupError, Result, archive::Archive, limits};
 use quorate_client::{Client, Group, Quotas, Tenant};
 use quorate_proto::errors;
 use quorate_types::GroupLimits;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 /// The suggested storage quota has `1 / HEADROOM_DIVISOR` of headroom, because the live groups keep growing.
 const HEADROOM_DIVISOR: u64 = 10;
@@ -53,12 +56,39 @@ impl Restorer {
             .with_remedy(storage_remedy(name, needed)))
     }
 
-    /// Reads the usage that [`purge_warning`] needs, before a group is replaced.
-    pub(super) async fn tenant_before_replacing(&self, plan: &GroupPlan) -> Option<Tenant> {
-        if !self.options.replace {
-            return None;
+    /// Warns about each of the `restored` groups' tenants whose storage quota was checked without its lost groups.
+    /// Their sizes may be unknown, so no quota can be named that suffices.
+    pub(super) async fn lost_group_warnings(&self, restored: &[RestoredGroup]) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if self.nodes.iter().all(|node| node.reachable) {
+            return warnings;
         }
-        self.client.list_tenants(Some(plan.name.tenant())).await.ok()?.pop()
+        for tenant in restored.iter().map(|restored| tenant_of(&restored.group.name)).collect::<BTreeSet<_>>()
+        {
+            let lost = self.cancellable(self.lost_groups_under_quota(tenant)).await.unwrap_or_default();
+            warnings.extend((!lost.is_empty()).then(|| {
+                format!(
+                    "the storage quota was checked without the groups whose nodes are down: {}; if they do not fit, \
+                     tenant {tenant} becomes full, and deleted or replaced ones are purged within seconds of their \
+                     return; to prevent that, have a cluster admin run \
+                     `quorate tenant quota {tenant} --remove stored-bytes` until you have purged those that you do \
+                     not need",
+                    list_names(lost)
+                )
+            }));
+        }
+        warnings
+    }
+
+    /// Returns the groups without a quorum, including deleted ones, if the tenant has a storage quota.
+    async fn lost_groups_under_quota(&self, tenant: &str) -> Result<BTreeSet<String>> {
+        let record = self.client.list_tenants(Some(tenant)).await?.pop();
+        if record.and_then(|record| record.quotas?.stored_bytes_max).is_none() {
+            return Ok(BTreeSet::new());
+        }
+        let ranges = self.client.list_groups_and_ranges(Some(tenant), true).await?;
+        let lost = ranges.iter().filter(|range| self.has_lost_quorum(range));
+        Ok(lost.filter_map(|range| range.name.split(':').next()).map(str::to_owned).collect())
     }
 
     /// Returns the bytes that a new group will store. Fails if its limits exceed the tenant's caps.
@@ -93,26 +123,11 @@ fn used_bytes(tenant: &Tenant) -> Option<u64> {
 }
 
 fn storage_remedy(tenant: &str, needed_bytes: u64) -> String {
-    format!("purge deleted groups that you no longer need, or {}", raise_quota(tenant, needed_bytes))
-}
-
-fn raise_quota(tenant: &str, needed_bytes: u64) -> String {
     format!(
-        "as a cluster admin, run `quorate tenant quota {tenant} --update --stored-bytes {}`",
+        "purge deleted groups that you no longer need, or as a cluster admin, run \
+         `quorate tenant quota {tenant} --update --stored-bytes {}`",
         needed_bytes.saturating_add(needed_bytes / HEADROOM_DIVISOR)
     )
-}
-
-/// Warns if a replacement of `bytes` fits only while some of the tenant's groups have no leader.
-pub(super) fn purge_warning(tenant: &Tenant, bytes: u64) -> Option<String> {
-    let needed = tenant.stored_bytes?.saturating_add(bytes);
-    (tenant.leaderless_bytes > 0 && needed > tenant.quotas.as_ref()?.stored_bytes_max?).then(|| {
-        format!(
-            "once the groups without a leader return, the storage quota will purge the replaced group within \
-             seconds; to keep it, {}",
-            raise_quota(&tenant.name, needed)
-        )
-    })
 }
 
 /// Names a sufficient quota after the storage quota has refused `bytes` for `group`. The node sees only a part of them.

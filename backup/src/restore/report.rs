@@ -4,6 +4,10 @@ use super::{RetainedCounts, import::require_group};
 use crate::BackupError;
 use quorate_client::{FinishImportResponse, Group, MemberRole};
 use quorate_types::GroupName;
+use std::collections::BTreeSet;
+
+/// The maximum number of groups that a warning names.
+const LISTED_NAMES_MAX: usize = 10;
 
 /// A group that was restored completely, and has its final name.
 #[derive(Clone, Debug, Default)]
@@ -62,4 +66,11 @@ pub struct RestoreReport {
     pub needs_token_enforcement: bool,
     /// Differences from the backup that do not concern a specific restored group.
     pub warnings: Vec<String>,
+}
+
+/// Lists the first names for a warning, and counts the others.
+pub(super) fn list_names(names: BTreeSet<String>) -> String {
+    let others = names.len().saturating_sub(LISTED_NAMES_MAX);
+    let listed = names.into_iter().take(LISTED_NAMES_MAX).collect::<Vec<_>>().join(", ");
+    if others == 0 { listed } else { format!("{listed} and {others} more") }
 }

@@ -4,7 +4,8 @@ use super::{
     RestoreReport, Restorer,
     access::AccessPlan,
     group::{GroupPlan, name_taken},
-    joint_start::{JointStart, MessageUse, SkippedGroup},
+    joint_start::{JointStart, MessageUse, SkippedGroup, tenant_of},
+    messages::outsiders_warning,
     parse,
     plugins::digest_of,
 };
@@ -91,6 +92,8 @@ impl Restorer {
             self.restore_settings(settings, &mut report).await;
         }
         self.drop_purged(request.tenant.as_ref(), &mut report).await;
+        let warnings = self.lost_group_warnings(&report.groups).await;
+        report.warnings.extend(warnings);
         report.plugins = self.plugins.into_inner().uploaded;
         Ok(report)
     }
@@ -176,11 +179,13 @@ impl Restorer {
         }
         let earlier_failures = report.failed.len();
         let tenants = self.select_groups(archive, inventory, catalog, request, report).await?;
-        let sending = self.tenants_using_messages(if self.options.replace { &listed } else { &[] }).await;
+        let sending = self.groups_using_messages(&listed).await;
         let records = if self.options.replace { self.client.list_tenants(None).await? } else { Vec::new() };
         let (mut all_plans, mut starts) = (Vec::new(), Vec::new());
         for (tenant, selected) in tenants {
-            let live_use = sending.get(&*tenant).copied();
+            let senders = || sending.iter().filter(|(group, _)| tenant_of(group) == tenant);
+            report.warnings.extend(outsiders_warning(senders().map(|(group, _)| *group), &selected));
+            let live_use = senders().map(|(_, evidence)| *evidence).max().filter(|_| self.options.replace);
             let uses_messages = live_use == Some(MessageUse::Confirmed)
                 || selected.iter().any(|plan| plan.selection.uses_messages());
             let replaces_senders = self.options.replace && (uses_messages || live_use.is_some());

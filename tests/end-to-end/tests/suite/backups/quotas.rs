@@ -151,6 +151,12 @@ async fn tenant_with_lost_group() -> (Fixture, u64) {
         if tenant.contains("KiB in groups without a leader") { Ok(()) } else { Err(tenant) }
     })
     .await;
+    let client = fixture.cluster.client(ClientConfig::default()).expect("a client");
+    wait::until("the node is known to be down", async || {
+        let nodes = client.list_nodes().await.map_err(|error| error.to_string())?.nodes;
+        if nodes.iter().all(|node| node.reachable) { Err(format!("{nodes:?}")) } else { Ok(()) }
+    })
+    .await;
     (fixture, survivor)
 }
 
@@ -158,12 +164,15 @@ async fn tenant_with_lost_group() -> (Fixture, u64) {
 async fn lost_group_counts_but_does_not_prevent_its_replacement() {
     let (fixture, survivor) = tenant_with_lost_group().await;
     let report = fixture.json(&format!("backup restore ARCHIVE --tenant test --replace --nodes {survivor}"));
-    assert!(report.to_string().contains("will purge the replaced group"), "{report}");
+    assert!(report.to_string().contains("whose nodes are down: test/pairs~1;"), "{report}");
     assert_eq!(fixture.ok("query test/pairs 'get large'").len() as u64, GROUP_BYTES);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_group_does_not_prevent_its_restore_under_another_name() {
     let (fixture, survivor) = tenant_with_lost_group().await;
-    fixture.ok(&format!("backup restore ARCHIVE test/pairs --as test/copy --nodes {survivor}"));
+    let report =
+        fixture.json(&format!("backup restore ARCHIVE test/pairs --as test/copy --nodes {survivor}"));
+    assert!(report.to_string().contains("whose nodes are down: test/pairs;"), "{report}");
+    fixture.ok(&suggested(report.to_string().split("nodes are down").nth(1).expect("a warning")));
 }

@@ -208,3 +208,18 @@ async fn tenant_restored_to_the_middle_of_transfers_has_the_same_total() {
         assert!(listing.stdout.contains(line), "{line}: {listing:?}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tenant_restore_names_the_partners_that_were_created_after_the_backup() {
+    let cluster = two_banks().await;
+    let archive = archive(&cluster, "archive");
+    json(&cluster, &format!("backup create {archive} --tenant test"));
+    for group in ["bonus", "idle"] {
+        create_bank(&cluster, group, "");
+        submit(&cluster, group, "open bob 0").await;
+    }
+    submit(&cluster, "east", "transfer ada bonus bob 30").await;
+    expect_account(&cluster, "bonus", "bob", "30 0 0").await;
+    let report = json(&cluster, &format!("backup restore {archive} --tenant test --replace"));
+    assert!(report.to_string().contains("have forgotten: test/bonus;"), "{report}");
+}
