@@ -38,6 +38,13 @@ def call(operation, body=None, path=None, query=None, **more):
     return answer
 
 
+def owns_key(group, key):
+    """Whether a `kv` group of the tenant `test` answers queries for a routing key."""
+    path = {"tenant": "test", "group": group}
+    case = schema.find_operation_by_id("query").Case(path_parameters=path, query={"key": key}, body=b"contains a")
+    return case.call(headers=headers).status_code < 400
+
+
 def json(operation, /, **fields):
     return call(operation, body=fields).json()
 
@@ -157,6 +164,7 @@ json("Groups.Delete", name="test/copy", purge=True)
 
 sharded = "test/lost-range"
 json("Groups.ReplaceRange", name=json("Groups.Ranges", name=sharded)["ranges"][0]["name"], acceptLoss=True)
+wait_until("the replacement has its keys", lambda: owns_key("lost-range", "a"))
 assert json("Groups.Shard", name=sharded, policy={"fixed": True})["sharding"]["policy"]["fixed"]
 for method in ["Groups.Split", "Groups.Merge"]:
     json(method, name=sharded, at="bQ==")
