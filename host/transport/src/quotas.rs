@@ -99,8 +99,8 @@ pub(crate) fn decode_usage(request: ShareQuotasRequest) -> Option<UsageByTenant>
             counted: usage.stored_bytes,
             unverified: usage.bytes_since,
             outdated: usage.outdated_bytes,
-            leaderless: 0,
             is_full: usage.is_full,
+            ..StoredBytes::default()
         };
         let resources = PerNodeResources {
             watches: usage.watches,
@@ -125,6 +125,7 @@ pub(crate) fn encode_shares(shares: TenantShares) -> ShareQuotasReply {
         bytes_since: share.stored.unverified,
         outdated_bytes: Some(share.stored.outdated),
         leaderless_bytes: share.stored.leaderless,
+        is_partial: share.stored.is_partial,
         is_full: share.stored.is_full,
         watches: share.peak_resources.watches,
         connections: share.peak_resources.connections,
@@ -142,6 +143,7 @@ fn decode_shares(reply: ShareQuotasReply) -> TenantShares {
             unverified: share.bytes_since,
             outdated: share.outdated_bytes.unwrap_or(share.bytes_since),
             leaderless: share.leaderless_bytes,
+            is_partial: share.is_partial,
             is_full: share.is_full,
         };
         let peak_resources = PerNodeResources {
@@ -161,7 +163,8 @@ mod tests {
     #[test]
     fn tenant_usage_and_quota_shares_round_trip() {
         let acme = || "acme".parse().expect("a name");
-        let stored = StoredBytes { counted: 5, unverified: 6, outdated: 4, leaderless: 0, is_full: true };
+        let stored =
+            StoredBytes { counted: 5, unverified: 6, outdated: 4, is_full: true, ..StoredBytes::default() };
         let rates = Rates { commands: RateUsage { used: 7, was_limited: true }, fuel: RateUsage::default() };
         let held = PerNodeResources { watches: 3, connections: 4, memory_bytes: 5 };
         let expected = TenantUsage { rates, stored, group_bytes: [(GroupId(8), 5)].into(), resources: held };
@@ -174,7 +177,7 @@ mod tests {
         assert_eq!(decode_usage(query), None);
         let share = TenantShare {
             used: Rates { commands: 9, fuel: 1 },
-            stored: StoredBytes { leaderless: 2, ..stored },
+            stored: StoredBytes { leaderless: 2, is_partial: true, ..stored },
             peak_resources: held,
             local_shares: Rates { commands: Some(0), fuel: None },
         };

@@ -43,6 +43,8 @@ pub struct StoredBytes {
     pub outdated: u64,
     /// The part of `counted` that belongs to groups without a leader. Only the catalog's leader knows it.
     pub leaderless: u64,
+    /// Whether the catalog's leader is so new that some nodes may not have reported to it.
+    pub is_partial: bool,
     /// Whether any of the groups is marked as full.
     pub is_full: bool,
 }

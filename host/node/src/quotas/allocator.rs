@@ -17,6 +17,8 @@ use std::{
 
 /// A node's usage report expires after this time, and only the sizes of its groups still count.
 const REPORT_TTL: Duration = Duration::from_secs(3);
+/// The time in which a new leader hears from all nodes: a little more than one pass.
+const FIRST_REPORTS_TIME: Duration = Duration::from_millis(1_500);
 /// A node's demand is its usage plus `1 / HEADROOM_DIVISOR` of it, so that usage can grow before it hits the
 /// limit.
 const HEADROOM_DIVISOR: u64 = 4;
@@ -28,6 +30,7 @@ const MIN_SHARE_DIVISOR: u64 = 10;
 #[derive(Debug, Default)]
 pub struct QuotaAllocator {
     term: u64,
+    first_report_at: Option<Duration>,
     reported_at: BTreeMap<NodeId, Duration>,
     tenants: BTreeMap<TenantName, TenantReports>,
 }
@@ -68,6 +71,7 @@ impl QuotaAllocator {
         node: NodeId,
         usage: UsageByTenant,
     ) {
+        self.first_report_at.get_or_insert(now);
         self.reported_at.insert(node, now);
         self.tenants.retain(|name, reports| {
             reports.by_node.remove(&node);
@@ -127,13 +131,14 @@ impl QuotaAllocator {
             uses.values().map(|used| item(&used.resources)).max().unwrap_or_default()
         };
         let share = |max, uses| node_share(max, node, uses, self.reported_at.len());
+        let is_partial = self.first_report_at.is_none_or(|at| now < at + FIRST_REPORTS_TIME);
         TenantShare {
             peak_resources: PerNodeResources {
                 watches: max_over_nodes(|held| held.watches),
                 connections: max_over_nodes(|held| held.connections),
                 memory_bytes: max_over_nodes(|held| held.memory_bytes),
             },
-            stored: stored(catalog, &uses, &reports.groups),
+            stored: StoredBytes { is_partial, ..stored(catalog, &uses, &reports.groups) },
             used: Rates { commands: sum(&commands), fuel: sum(&fuel) },
             local_shares: Rates {
                 commands: max.commands.map(|max| share(max, &commands)),
@@ -246,7 +251,8 @@ mod tests {
     fn expired_reports_are_ignored() {
         let (mut allocator, second) = (QuotaAllocator::default(), Duration::from_secs(1));
         let rates = Rates { commands: RateUsage { used: 7, was_limited: true }, ..Rates::default() };
-        let stored = StoredBytes { counted: 100, unverified: 1, outdated: 3, leaderless: 0, is_full: true };
+        let stored =
+            StoredBytes { counted: 100, unverified: 1, outdated: 3, is_full: true, ..StoredBytes::default() };
         let held = PerNodeResources { watches: 3, connections: 4, memory_bytes: 5 };
         let uses = TenantUsage { rates, stored, resources: held, ..TenantUsage::default() };
         let max = Rates { commands: Some(10), fuel: None };
@@ -257,7 +263,7 @@ mod tests {
         assert_eq!(shares(second * 3, 1).used.commands, 14);
         assert_eq!(
             shares(second * 3, 1).stored,
-            StoredBytes { counted: 200, unverified: 2, outdated: 6, leaderless: 0, is_full: true }
+            StoredBytes { counted: 200, unverified: 2, outdated: 6, is_full: true, ..StoredBytes::default() }
         );
         assert_eq!(
             shares(second * 3, 1).peak_resources,

@@ -93,8 +93,8 @@ impl LocalTenant {
             counted: sum.counted.saturating_add(replica.stored_bytes()),
             unverified: sum.unverified.saturating_add(replica.size.unverified_bytes),
             outdated: sum.outdated.saturating_add(replica.outdated_bytes()),
-            leaderless: 0,
             is_full: sum.is_full || replica.applied.full.is_some(),
+            ..sum
         })
     }
 
@@ -147,6 +147,12 @@ impl TenantState {
         let unshared = StoredBytes { counted: self.metered_bytes, ..local };
         let mut stored = share.map_or(unshared, |share| share.stored);
         stored.counted = stored.counted.max(local.counted);
+        if stored.is_partial {
+            // An election in the catalog must neither free space nor restart the confirmation of an excess.
+            let missing_bytes = self.storage.latest_bytes().saturating_sub(stored.counted);
+            stored.counted += missing_bytes;
+            stored.outdated = stored.outdated.saturating_add(missing_bytes);
+        }
         let mut storage = self.storage.check(stored, max);
         let known_bytes =
             self.metered_bytes.max(local.counted).max(self.storage.confirmed_bytes()).min(stored.counted);

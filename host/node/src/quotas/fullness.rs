@@ -64,6 +64,10 @@ pub(super) struct FullnessTracker {
 }
 
 impl FullnessTracker {
+    pub(super) fn latest_bytes(&self) -> u64 {
+        self.recent.front().copied().unwrap_or(0)
+    }
+
     /// The usage that enough checks have confirmed.
     pub(super) fn confirmed_bytes(&self) -> u64 {
         self.recent.iter().copied().min().filter(|_| self.recent.len() == CHECKS_OVER_QUOTA_MIN).unwrap_or(0)

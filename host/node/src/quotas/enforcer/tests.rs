@@ -145,3 +145,26 @@ fn group_without_a_leader_purges_nothing() {
     };
     assert_eq!([60, 0].map(purges), [false, true]);
 }
+
+#[test]
+fn election_in_the_catalog_does_not_delay_the_mark() {
+    let catalog = cluster_with(Quotas { stored_bytes_max: Some(100), ..Quotas::default() }).catalog;
+    let tenant = LocalTenant { replicas: vec![leader(LIVE, 10)], ..LocalTenant::default() };
+    let (tenants, name) =
+        (LocalTenants::from([("acme".to_owned(), tenant)]), "acme".parse::<TenantName>().unwrap());
+    let (mut enforcer, mut allocator) = (QuotaEnforcer::default(), QuotaAllocator::default());
+    let elsewhere = TenantUsage { group_bytes: [(GroupId(2), 300)].into(), ..TenantUsage::default() };
+    let pass = |(second, term, has_other_reported)| {
+        let (now, allocator) = (Duration::from_secs(second), allocator.in_term(term));
+        if has_other_reported {
+            allocator.record_report(now, &catalog, NodeId(2), [(name.clone(), elsewhere.clone())].into());
+        }
+        allocator.record_report(now, &catalog, NodeId(1), enforcer.report(now, &catalog, &tenants).unwrap());
+        let shares = [(name.clone(), allocator.shares(now, &catalog, NodeId(1), &name))].into();
+        enforcer
+            .enforce(Now::default(), &catalog, &tenants, Some(&shares))
+            .contains(&QuotaEffect::SetFull(LIVE, true))
+    };
+    let passes = [(0, 1, true), (1, 1, true), (2, 2, false), (3, 2, true), (4, 2, true)];
+    assert_eq!(passes.map(pass), [false, false, false, false, true]);
+}
