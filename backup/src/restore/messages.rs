@@ -113,8 +113,8 @@ pub(super) fn outsiders_warning<'a>(
     }
     (!outsiders.is_empty()).then(|| {
         format!(
-            "these groups are not restored, and keep the effects of any messages that the restored groups have \
-             forgotten: {}; check them, or delete them if they should not exist at the restored point",
+            "these groups are not in the backup, and may keep the effects of messages that the restored groups have \
+             forgotten: {}; check them before you let clients use the tenant",
             list_names(outsiders)
         )
     })

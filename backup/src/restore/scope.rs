@@ -184,7 +184,10 @@ impl Restorer {
         let (mut all_plans, mut starts) = (Vec::new(), Vec::new());
         for (tenant, selected) in tenants {
             let senders = || sending.iter().filter(|(group, _)| tenant_of(group) == tenant);
-            report.warnings.extend(outsiders_warning(senders().map(|(group, _)| *group), &selected));
+            let live = senders()
+                .map(|(group, _)| *group)
+                .filter(|group| report.failed.iter().all(|(failed, _)| failed != group));
+            let outsiders = outsiders_warning(live, &selected);
             let live_use = senders().map(|(_, evidence)| *evidence).max().filter(|_| self.options.replace);
             let uses_messages = live_use == Some(MessageUse::Confirmed)
                 || selected.iter().any(|plan| plan.selection.uses_messages());
@@ -220,6 +223,7 @@ impl Restorer {
                 report.failed.push((tenant, error));
                 continue;
             }
+            report.warnings.extend(outsiders);
             if live_use == Some(MessageUse::Possible) && !skipped.is_empty() {
                 report.warnings.push(format!(
                     "a group of {tenant} did not report whether it uses messages; if it does, the skipped groups may \

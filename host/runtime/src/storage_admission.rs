@@ -4,7 +4,11 @@
 //! and starts from zero after an election.
 
 use crate::{
-    Deadline, RequestError, catalog::Catalog, cluster::Cluster, replicas::Registry, resharding::Resharders,
+    Deadline, RequestError,
+    catalog::Catalog,
+    cluster::{Cluster, has_lost_quorum},
+    replicas::Registry,
+    resharding::Resharders,
 };
 use futures::{StreamExt, stream};
 use quorate_catalog::{CatalogReply, Change, Group, LifecycleChange};
@@ -51,13 +55,20 @@ impl StorageAdmission {
     }
 
     async fn admit(&self, group: &Group, quota_bytes: u64, entrance: Entrance) -> Result<(), RequestError> {
-        let Occupants { entering, others } = Occupants::new(&self.cluster.catalog_state(), group);
-        let bytes = self.stored_bytes(entering, true).await;
+        let state = self.cluster.catalog_state();
+        let Occupants { entering, mut others } = Occupants::new(&state, group);
+        let bytes = self.stored_bytes(entering).await;
         if is_negligible(bytes, quota_bytes) {
             return Ok(());
         }
-        // An outage must not prevent a restore.
-        let other_bytes = self.stored_bytes(others, entrance != Entrance::Import).await;
+        if entrance == Entrance::Import {
+            // An outage must not prevent a restore.
+            let reachable = self.cluster.reachable();
+            others.retain(|id| {
+                state.group(*id).is_some_and(|other| !has_lost_quorum(&other.members, &reachable))
+            });
+        }
+        let other_bytes = self.stored_bytes(others).await;
         if entrance.fits(bytes, other_bytes, quota_bytes) {
             return Ok(());
         }
@@ -80,15 +91,14 @@ impl StorageAdmission {
         self.cluster.catalog_state().storage_quota(name.tenant())
     }
 
-    /// Sums up the sizes of `groups`. One whose leader does not respond counts with the size of a local replica if
-    /// `counts_leaderless` is set, and otherwise not at all.
-    async fn stored_bytes(&self, groups: Vec<GroupId>, counts_leaderless: bool) -> u64 {
+    /// Sums up the sizes of `groups`. A local replica stands in for a leader that does not respond. Without one, the
+    /// group is left out.
+    async fn stored_bytes(&self, groups: Vec<GroupId>) -> u64 {
         let deadline = Deadline::after(MEASUREMENT_TIMEOUT);
         let measure = |group| async move {
             match self.resharders.call(group, Ask::Outbox(true), deadline).await {
                 // A node of release 0.4.0 reports no size.
                 Ok(reply) if reply.bytes > 0 => reply.bytes,
-                Err(_) if !counts_leaderless => 0,
                 _ => {
                     self.registry.get(group).map_or(0, |replica| replica.shared.progress().size.total_bytes())
                 }

@@ -153,7 +153,10 @@ impl TenantState {
             stored.counted += missing_bytes;
             stored.outdated = stored.outdated.saturating_add(missing_bytes);
         }
-        let mut storage = self.storage.check(stored, max);
+        // The local groups alone can prove an excess, but not that there is none.
+        let is_evidence = share.is_some() || max.is_some_and(|max| stored.counted > max);
+        let mut storage =
+            if is_evidence { self.storage.check(stored, max) } else { self.storage.decide(stored, max) };
         let known_bytes =
             self.metered_bytes.max(local.counted).max(self.storage.confirmed_bytes()).min(stored.counted);
         meter.replace_stored_bytes(self.metered_bytes, known_bytes);
@@ -187,8 +190,11 @@ impl TenantState {
         });
         // A purge cannot be undone, so it needs sizes that are known.
         let verified_bytes = stored.with_leaders().saturating_sub(stored.outdated);
+        // Groups without a leader may be the cause of the mark, and must not lower the threshold.
+        let lowers_threshold = is_full && stored.leaderless == 0;
         let needs_storage = tenant.leaders().next().is_some()
-            && max.is_some_and(|max| verified_bytes > if is_full { low_watermark(max) } else { max });
+            && max
+                .is_some_and(|max| verified_bytes > if lowers_threshold { low_watermark(max) } else { max });
         effects.extend(self.eviction.measure(deleted.filter(|_| needs_storage)).map(QuotaEffect::Evict));
         [storage, memory]
     }

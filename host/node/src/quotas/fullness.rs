@@ -77,6 +77,11 @@ impl FullnessTracker {
     pub(super) fn check(&mut self, stored: StoredBytes, max: Option<u64>) -> FullnessDecision {
         self.recent.push_front(stored.counted);
         self.recent.truncate(CHECKS_OVER_QUOTA_MIN);
+        self.decide(stored, max)
+    }
+
+    /// Like [`check`](Self::check), but only the earlier checks count toward a confirmation.
+    pub(super) fn decide(&self, stored: StoredBytes, max: Option<u64>) -> FullnessDecision {
         let Some(max) = max else { return FullnessDecision { is_full: Some(false), should_measure: false } };
         let checks_with_room = self.recent.iter().take_while(|bytes| **bytes <= low_watermark(max)).count();
         let is_full = if self.confirmed_bytes() > max {

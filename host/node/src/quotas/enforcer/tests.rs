@@ -154,8 +154,13 @@ fn election_in_the_catalog_does_not_delay_the_mark() {
         (LocalTenants::from([("acme".to_owned(), tenant)]), "acme".parse::<TenantName>().unwrap());
     let (mut enforcer, mut allocator) = (QuotaEnforcer::default(), QuotaAllocator::default());
     let elsewhere = TenantUsage { group_bytes: [(GroupId(2), 300)].into(), ..TenantUsage::default() };
-    let pass = |(second, term, has_other_reported)| {
-        let (now, allocator) = (Duration::from_secs(second), allocator.in_term(term));
+    let pass = |(second, term, has_other_reported): (u64, Option<u64>, bool)| {
+        let now = Duration::from_secs(second);
+        let Some(term) = term else {
+            enforcer.report(now, &catalog, &tenants);
+            return !enforcer.enforce(Now::default(), &catalog, &tenants, None).is_empty();
+        };
+        let allocator = allocator.in_term(term);
         if has_other_reported {
             allocator.record_report(now, &catalog, NodeId(2), [(name.clone(), elsewhere.clone())].into());
         }
@@ -165,6 +170,13 @@ fn election_in_the_catalog_does_not_delay_the_mark() {
             .enforce(Now::default(), &catalog, &tenants, Some(&shares))
             .contains(&QuotaEffect::SetFull(LIVE, true))
     };
-    let passes = [(0, 1, true), (1, 1, true), (2, 2, false), (3, 2, true), (4, 2, true)];
-    assert_eq!(passes.map(pass), [false, false, false, false, true]);
+    let passes = [
+        (0, Some(1), true),
+        (1, Some(1), true),
+        (2, None, false),
+        (3, Some(2), false),
+        (4, Some(2), true),
+        (5, Some(2), true),
+    ];
+    assert_eq!(passes.map(pass), [false, false, false, false, false, true]);
 }
