@@ -72,6 +72,6 @@ pub use replica::{
 #[cfg(any(test, fuzzing))]
 pub use store_snapshot::fuzz;
 pub use store_snapshot::{StoreSnapshot, StoreStream, StreamDecoder, StreamPosition};
-pub use stored_size::StoredSize;
+pub use stored_size::{Lookups, StoredSize};
 pub use timer_traps::{TimerTraps, TrappedTimer};
 pub use users::refuse_user;

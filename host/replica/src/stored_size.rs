@@ -38,6 +38,17 @@ const SCANNED_PAIRS_MAX: usize = 16_384;
 /// The number of unfinished measurements that are remembered. Failed ones never finish.
 const PENDING_MEASUREMENTS_MAX: usize = 8;
 
+/// For which of its small writes a store machine looks up the replaced pair.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Lookups {
+    All,
+    /// 100 a second, and a sample of the rest.
+    #[default]
+    Moderate,
+    /// Only a sample. The moderate lookups of a hundred busy groups would cost a fifth of their throughput.
+    Sample,
+}
+
 /// The size of a replica's state after its last applied entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StoredSize {
@@ -107,8 +118,7 @@ pub(crate) struct SizeCounter {
     outdated_index: u64,
     credit: u64,
     credited_until_ms: u64,
-    /// Whether every write is looked up, regardless of the credit.
-    pub(crate) is_exact: bool,
+    pub(crate) lookups: Lookups,
     /// Whether the last write that was looked up replaced a pair.
     was_overwrite: bool,
     /// The last known size of a memory machine's linear memory.
@@ -193,7 +203,11 @@ impl SizeCounter {
     ) -> Result<(), HostFault> {
         let elapsed_ms = point.time_ms.saturating_sub(self.credited_until_ms);
         self.credited_until_ms = point.time_ms;
-        self.earn(elapsed_ms.saturating_mul(CREDIT_PER_MS));
+        if self.lookups == Lookups::Sample {
+            self.credit = self.credit.min(LOOKUP_COST);
+        } else {
+            self.earn(elapsed_ms.saturating_mul(CREDIT_PER_MS));
+        }
         // The tables count their own rows.
         let is_plugin_key = |key: &[u8]| !(is_host_key(key) && point.tables.is_on_disk());
         let removed = &changes.removed_ranges;
@@ -208,7 +222,7 @@ impl SizeCounter {
             let preceding = removed[..removed.partition_point(|range| range.start <= key)].last();
             let freed = if preceding.is_some_and(|range| range.contains(key)) {
                 0
-            } else if self.is_exact || value.is_none() || self.spend() {
+            } else if self.lookups == Lookups::All || value.is_none() || self.spend() {
                 let view = match &view {
                     Some(view) => view,
                     None => &*view.insert(state.writer_view()?),

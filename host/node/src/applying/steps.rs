@@ -64,8 +64,7 @@ impl<W> RunningReplica<W> {
             return Ok(());
         }
         self.applying_requests = requests;
-        self.replica
-            .count_exactly(self.lifecycle.is_leader() && self.limiter.meter().storage_limit().is_some());
+        self.replica.set_lookups(self.limiter.meter().lookups_for(&entry.body, self.lifecycle.is_leader()));
         let code = self.replica.code();
         let stale_bytes = (planted!(TimerGrowthUncounted) && matches!(entry.body, EntryBody::Timers { .. }))
             .then(|| self.replica.stored_size().plugin_bytes);

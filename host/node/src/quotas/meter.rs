@@ -1,6 +1,7 @@
 //! Meters one tenant's usage on this node, and enforces its rate limits and quotas.
 
 use super::{Load, Traffic, token_bucket::TokenBucket, user_budgets::UserBudgets};
+use quorate_replica::{EntryBody, Lookups};
 use quorate_types::{RateUsage, Rates};
 use std::{
     sync::{
@@ -9,6 +10,9 @@ use std::{
     },
     time::Duration,
 };
+
+/// The commands per second on one node above which a tenant's replicas look up only a sample of their writes.
+const SAMPLED_COMMANDS_PER_SECOND_MIN: u128 = 1_000;
 
 /// The error for a request that exceeds its tenant's rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +40,9 @@ pub struct Meter {
     stored_bytes_max: AtomicU64,
     /// The excess that is tolerated while deleted groups are purged.
     slack_bytes: AtomicU64,
+    /// The commands that all local replicas have applied since the last pass, and whether that pass found many.
+    applied_commands: AtomicU64,
+    is_busy: AtomicBool,
     load: Arc<Load>,
     users: Mutex<UserBudgets>,
 }
@@ -60,6 +67,8 @@ impl Meter {
             stored_bytes: AtomicU64::new(0),
             stored_bytes_max: AtomicU64::new(u64::MAX),
             slack_bytes: AtomicU64::new(0),
+            applied_commands: AtomicU64::new(0),
+            is_busy: AtomicBool::new(false),
             load: Arc::default(),
             users: Mutex::default(),
         }
@@ -144,6 +153,17 @@ impl Meter {
         Some(self.stored_bytes_max.load(Relaxed)).filter(|max| *max != u64::MAX)
     }
 
+    /// Counts an entry that a local replica applies, and returns how exactly to count its writes.
+    pub(crate) fn lookups_for(&self, entry: &EntryBody, is_leader: bool) -> Lookups {
+        let commands = if let EntryBody::Commands { commands, .. } = entry { commands.len() } else { 1 };
+        self.applied_commands.fetch_add(commands as u64, Relaxed);
+        match self.storage_limit() {
+            Some(_) if is_leader => Lookups::All,
+            None if self.is_busy.load(Relaxed) => Lookups::Sample,
+            _ => Lookups::Moderate,
+        }
+    }
+
     /// Whether a copy of any of the tenant's instances would fit into its memory quota.
     pub(super) fn has_room_for_any_instance(&self) -> bool {
         self.memory_bytes() <= self.memory_bytes_max.load(Relaxed) / 2
@@ -205,6 +225,8 @@ impl Meter {
 
     /// Returns and resets the usage since the last call, as per-second rates over `elapsed`.
     pub fn take_usage(&self, elapsed: Duration) -> Rates<RateUsage> {
+        let applied = u128::from(self.applied_commands.swap(0, Relaxed));
+        self.is_busy.store(applied * 1_000 > SAMPLED_COMMANDS_PER_SECOND_MIN * elapsed.as_millis(), Relaxed);
         let Rates { commands, fuel } = &self.buckets;
         Rates { commands: commands.take_usage(elapsed), fuel: fuel.take_usage(elapsed) }
     }
@@ -215,6 +237,19 @@ mod tests {
     use super::*;
 
     const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn only_a_busy_tenant_without_a_storage_quota_samples_its_writes() {
+        let (meter, entry) = (Meter::default(), EntryBody::Timers { time_ms: 0 });
+        let after = |entries| {
+            (0..entries).for_each(|_| _ = meter.lookups_for(&entry, false));
+            meter.take_usage(SECOND);
+            [true, false].map(|is_leader| meter.lookups_for(&entry, is_leader))
+        };
+        assert_eq!([after(1_100), after(900)], [[Lookups::Sample; 2], [Lookups::Moderate; 2]]);
+        meter.set_storage_limit(Some(1), 0);
+        assert_eq!(after(1_100), [Lookups::All, Lookups::Moderate]);
+    }
 
     #[test]
     fn refusal_names_quota_limit_and_retry_delay() {

@@ -2,7 +2,7 @@
 
 use super::{CheckpointResult, EntryResult, Machine, Replica};
 use crate::{
-    Command, CommittedEntry, EntryBody, ReplicaFault, StoreSnapshot, StoredSize, ports::StateSize,
+    Command, CommittedEntry, EntryBody, Lookups, ReplicaFault, StoreSnapshot, StoredSize, ports::StateSize,
     stored_size::SizeCounter,
 };
 
@@ -13,9 +13,9 @@ impl Replica {
         self.size.size(&self.applied.tables)
     }
 
-    /// Sets whether a store machine looks up the pair that each write replaces, however busy it is.
-    pub fn count_exactly(&mut self, is_exact: bool) {
-        self.size.is_exact = is_exact;
+    /// Sets how much work a store machine spends on counting its stored bytes.
+    pub fn set_lookups(&mut self, lookups: Lookups) {
+        self.size.lookups = lookups;
     }
 
     /// Captures a store machine's state, whose size the caller passes to [`correct_size`](Self::correct_size).

@@ -71,7 +71,7 @@ fn sample_follows_uniform_load_and_its_error_is_bounded() {
 #[test]
 fn count_for_a_quota_is_exact_under_any_load() {
     let mut store = Store::new();
-    store.counter.is_exact = true;
+    store.counter.lookups = Lookups::All;
     store.commit(writes(0..3_000, Some(10)));
     let size = store.commit(writes(1_000..4_000, Some(500)));
     assert_eq!((size.plugin_bytes, size.is_estimate()), (store.true_bytes(), false));
@@ -92,4 +92,12 @@ fn measurement_corrects_a_large_deletion_and_keeps_the_entries_that_followed_it(
     store.counter.finish_measurement(StateSize { index, bytes: 7, table_bytes: Some(7) });
     let size = store.commit(StoreChanges::default());
     assert_eq!((size.plugin_bytes, size.is_estimate()), (100, false));
+}
+
+#[test]
+fn sample_omits_most_lookups_of_a_moderate_load() {
+    let mut store = Store::new();
+    store.counter.lookups = Lookups::Sample;
+    let size = (0..1_000).map(|_| store.commit(writes(0..1, Some(84)))).last().unwrap();
+    assert_eq!(size.unverified_bytes / 100, 994, "the number of writes without a lookup");
 }
