@@ -171,7 +171,7 @@ pub(super) fn cluster_of(catalog: &Catalog) -> Result<ClusterId> {
 }
 
 /// The tenant in a tenant name, group name or plugin reference.
-pub(super) fn tenant_prefix(name: &str) -> &str {
+pub(crate) fn tenant_prefix(name: &str) -> &str {
     name.split_once('/').map_or(name, |(tenant, _)| tenant)
 }
 

@@ -37,7 +37,7 @@ mod wire {
 
 pub use base_reader::{Base, StateReader};
 pub use base_writer::{BaseSummary, BaseWriter, history_of};
-pub(crate) use catalogs::{logical_identity, without_volatile_fields};
+pub(crate) use catalogs::{logical_identity, tenant_prefix, without_volatile_fields};
 pub use key::Key;
 pub use listing::RestorePoint;
 pub use location::Credentials;

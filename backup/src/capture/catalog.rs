@@ -4,7 +4,7 @@ use super::{
     Capture, TransferError,
     view::{malformed, parse},
 };
-use crate::{BackupError, plan::Scope};
+use crate::{BackupError, archive::tenant_prefix, plan::Scope};
 use quorate_proto::v1::{ExportCatalogResponse, Plugin, PluginIdentity};
 use quorate_types::{PluginDigest, TenantName};
 
@@ -18,7 +18,7 @@ impl Capture {
     ) -> Result<(), BackupError> {
         for plugin in catalog.plugins.iter().filter(|_| !matches!(self.scope, Scope::Group(_))) {
             if !archived.contains(plugin) {
-                let tenant = parse(plugin.reference.split('/').next().unwrap_or_default())?;
+                let tenant = parse(tenant_prefix(&plugin.reference))?;
                 let stored = self.store_plugin(None, &tenant, &plugin.digest).await;
                 stored.map_err(|fault| {
                     BackupError::from(fault).context(format!("plugin {}", plugin.reference))

@@ -1,7 +1,7 @@
 //! Restores tenants, quotas and tokens. Every step can be repeated.
 
 use super::{RestoreReport, Restorer, parse, refused, trust::TrustPlan};
-use crate::{BackupError, nodes};
+use crate::{BackupError, archive::tenant_prefix, nodes};
 use quorate_client::{ChangeTenantRequest, Quotas, SecurityStep, Tenant, Token};
 use quorate_proto::v1::{ExportCatalogResponse, ExportedToken};
 use quorate_types::TenantName;
@@ -138,7 +138,7 @@ impl Restorer {
         for change in plan.quotas {
             // Defer the quotas: the tenant's data may exceed them, and they would then block a retry of the
             // restore.
-            if report.failed.iter().any(|(name, _)| name.split('/').next() == Some(&change.name)) {
+            if report.failed.iter().any(|(name, _)| tenant_prefix(name) == change.name) {
                 let tenant = &change.name;
                 report.warnings.push(format!(
                     "tenant {tenant} gets its quotas once all its groups and plugins are restored"

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     BackupError,
-    archive::{Archive, RestorePoint},
+    archive::{Archive, RestorePoint, tenant_prefix},
     limits,
     plan::{Inventory, Scope, Selector, Target, format_time, restore::rollback_targets},
     replay::{ImportableState, fallback_warning, older_base, state_at},
@@ -308,7 +308,7 @@ impl Restorer {
             self.announce_repeated_calls(plan);
         }
         warnings.extend(messages::warnings(plan, point, &summary.tables.messages, can_send));
-        let tenants = [plan.name.tenant(), plugin.split('/').next().unwrap_or_default()];
+        let tenants = [plan.name.tenant(), tenant_prefix(&plugin)];
         let previous_plugins = rollback_targets(&record.previous, tenants, &plugins.published);
         if let Some((last, _)) = record.previous.last().filter(|_| previous_plugins.is_empty() && !is_copy) {
             warnings.push(format!(

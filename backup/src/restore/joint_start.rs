@@ -4,7 +4,12 @@
 //! restored group and one that is being replaced.
 
 use super::{RestoreReport, Restorer, group::GroupPlan};
-use crate::{BackupError, Result, archive::logical_identity, capture::poll_node, nodes};
+use crate::{
+    BackupError, Result,
+    archive::{logical_identity, tenant_prefix},
+    capture::poll_node,
+    nodes,
+};
 use futures::future::join_all;
 use quorate_proto::v1::{FollowCursor, Group, follow_response::Part};
 use quorate_types::Level;
@@ -74,12 +79,8 @@ impl JointStart {
     /// Adds the groups of `tenant` that failed in planning, so that the others do not start without them.
     pub(super) fn add_failed(&mut self, tenant: &str, failed: &[(String, BackupError)]) {
         let names = failed.iter().map(|(name, _)| name);
-        self.members.extend(names.filter(|name| tenant_of(name) == tenant).cloned());
+        self.members.extend(names.filter(|name| tenant_prefix(name) == tenant).cloned());
     }
-}
-
-pub(super) fn tenant_of(group: &str) -> &str {
-    group.split_once('/').map_or(group, |(tenant, _)| tenant)
 }
 
 impl Restorer {
@@ -90,7 +91,7 @@ impl Restorer {
     ) -> BTreeMap<&'a str, MessageUse> {
         let mut senders = BTreeMap::new();
         let Some(first) = groups.first() else { return senders };
-        if self.read_level(tenant_of(&first.name)).await.is_ok_and(|level| level < Level::RELEASE_0_4) {
+        if self.read_level(tenant_prefix(&first.name)).await.is_ok_and(|level| level < Level::RELEASE_0_4) {
             return senders;
         }
         let mut hosted = BTreeMap::<_, Vec<_>>::new();

@@ -2,11 +2,12 @@
 //!
 //! The cluster checks each import on its own. A refusal midway would leave the groups at different times, and paused.
 
-use super::{
-    RestoredGroup, Restorer, group::GroupPlan, joint_start::tenant_of, report::list_names, retained,
-    selection::Selection,
+use super::{RestoredGroup, Restorer, group::GroupPlan, report::list_names, retained, selection::Selection};
+use crate::{
+    BackupError, Result,
+    archive::{Archive, tenant_prefix},
+    limits,
 };
-use crate::{BackupError, Result, archive::Archive, limits};
 use quorate_client::{Client, Group, Quotas, Tenant};
 use quorate_proto::errors;
 use quorate_types::GroupLimits;
@@ -63,19 +64,20 @@ impl Restorer {
         if self.nodes.iter().all(|node| node.reachable) {
             return warnings;
         }
-        for tenant in restored.iter().map(|restored| tenant_of(&restored.group.name)).collect::<BTreeSet<_>>()
+        for tenant in
+            restored.iter().map(|restored| tenant_prefix(&restored.group.name)).collect::<BTreeSet<_>>()
         {
-            let lost = self.cancellable(self.lost_groups_under_quota(tenant)).await.unwrap_or_default();
-            warnings.extend((!lost.is_empty()).then(|| {
-                format!(
-                    "the storage quota was checked without the groups whose nodes are down: {}; if they do not fit, \
-                     tenant {tenant} becomes full, and deleted or replaced ones are purged within seconds of their \
-                     return; to prevent that, have a cluster admin run \
-                     `quorate tenant quota {tenant} --remove stored-bytes` until you have purged those that you do \
-                     not need",
-                    list_names(lost)
-                )
-            }));
+            let lost = match self.cancellable(self.lost_groups_under_quota(tenant)).await {
+                Ok(lost) if lost.is_empty() => continue,
+                Ok(lost) => list_names(lost),
+                Err(error) => format!("they could not be listed ({error})"),
+            };
+            warnings.push(format!(
+                "the storage quota was checked without the groups whose nodes are down: {lost}; if they exceed it when \
+                 they return, tenant {tenant} becomes full, and deleted or replaced groups are purged within seconds; \
+                 to prevent that, have a cluster admin run `quorate tenant quota {tenant} --remove stored-bytes` until \
+                 you have purged those that you do not need"
+            ));
         }
         warnings
     }
@@ -137,7 +139,7 @@ pub(super) async fn explain_refusal(
     bytes: u64,
     error: BackupError,
 ) -> BackupError {
-    let tenants = client.list_tenants(group.split('/').next()).await.unwrap_or_default();
+    let tenants = client.list_tenants(Some(tenant_prefix(group))).await.unwrap_or_default();
     match tenants.first().and_then(|tenant| Some((&tenant.name, used_bytes(tenant)?))) {
         Some((name, used)) => error.with_remedy(storage_remedy(name, used.saturating_add(bytes))),
         None => error,
@@ -146,7 +148,7 @@ pub(super) async fn explain_refusal(
 
 /// Returns the most groups and ranges that the tenant has after any of the imports, which run in order.
 fn peak_group_count(tenant: &str, plans: &[GroupPlan], existing: &HashMap<&str, Vec<&Group>>) -> u64 {
-    let own = existing.iter().filter(|(name, _)| name.split('/').next() == Some(tenant));
+    let own = existing.iter().filter(|(name, _)| tenant_prefix(name) == tenant);
     let (mut count, mut peak) = (own.map(|(_, ranges)| ranges.len()).sum::<usize>(), 0);
     for plan in plans {
         let replaced = existing.get(&*plan.name.to_string()).map_or(0, Vec::len);

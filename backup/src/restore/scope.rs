@@ -4,14 +4,14 @@ use super::{
     RestoreReport, Restorer,
     access::AccessPlan,
     group::{GroupPlan, name_taken},
-    joint_start::{JointStart, MessageUse, SkippedGroup, tenant_of},
+    joint_start::{JointStart, MessageUse, SkippedGroup},
     messages::outsiders_warning,
     parse,
     plugins::digest_of,
 };
 use crate::{
     BackupError, Unit,
-    archive::{Archive, RestorePoint, logical_identity},
+    archive::{Archive, RestorePoint, logical_identity, tenant_prefix},
     plan::{Inventory, Scope, Selector, Target, format_time, trust::owner},
 };
 use futures::{StreamExt, stream};
@@ -179,16 +179,20 @@ impl Restorer {
         }
         let earlier_failures = report.failed.len();
         let tenants = self.select_groups(archive, inventory, catalog, request, report).await?;
-        let sending = self.groups_using_messages(&listed).await;
+        let mut senders_by_tenant = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for (group, evidence) in self.groups_using_messages(&listed).await {
+            senders_by_tenant.entry(tenant_prefix(group)).or_default().insert(group, evidence);
+        }
         let records = if self.options.replace { self.client.list_tenants(None).await? } else { Vec::new() };
         let (mut all_plans, mut starts) = (Vec::new(), Vec::new());
         for (tenant, selected) in tenants {
-            let senders = || sending.iter().filter(|(group, _)| tenant_of(group) == tenant);
-            let live = senders()
-                .map(|(group, _)| *group)
+            let senders = senders_by_tenant.remove(tenant.as_str()).unwrap_or_default();
+            let live = senders
+                .keys()
+                .copied()
                 .filter(|group| report.failed.iter().all(|(failed, _)| failed != group));
             let outsiders = outsiders_warning(live, &selected);
-            let live_use = senders().map(|(_, evidence)| *evidence).max().filter(|_| self.options.replace);
+            let live_use = senders.values().copied().max().filter(|_| self.options.replace);
             let uses_messages = live_use == Some(MessageUse::Confirmed)
                 || selected.iter().any(|plan| plan.selection.uses_messages());
             let replaces_senders = self.options.replace && (uses_messages || live_use.is_some());
@@ -346,7 +350,7 @@ fn restrict_to_tenant(
     tenant: Option<&TenantName>,
 ) -> ExportCatalogResponse {
     if let Some(tenant) = tenant {
-        let is_own = |name: &str| name.split('/').next() == Some(tenant.as_str());
+        let is_own = |name: &str| tenant_prefix(name) == tenant.as_str();
         catalog.tenants.retain(|tenant| is_own(&tenant.name));
         catalog.plugins.retain(|plugin| is_own(&plugin.reference));
         catalog.groups.retain(|group| is_own(&group.name));
