@@ -118,7 +118,9 @@ fn sender_remedy(obstacle: Obstacle, sender: &GroupName) -> Option<String> {
             )
         }
         Obstacle::AnswerFailed => {
-            format!("Find the cause with `quorate group logs {sender}`, and upgrade to a corrected plugin.")
+            format!(
+                "Find the cause with `quorate group logs {sender}`. Raise the limit that it names, or upgrade to a corrected plugin."
+            )
         }
         _ => return None,
     })
@@ -143,7 +145,8 @@ pub fn obstacle_remedy(obstacle: Obstacle, sender: &GroupName, destination: &str
             format!("Ask an admin of {tenant} to run `quorate tenant allow --from {sender} --to {receiver}`. {or_drop}")
         }
         Obstacle::NoGateway => format!(
-            "Start a gateway whose file has the endpoint {receiver}, and check that it reaches every node. {or_drop}"
+            "Start a gateway whose file has the endpoint {receiver}. If one runs, check in its log that every node \
+             accepts it. {or_drop}"
         ),
         Obstacle::EndpointFailing => format!("Find the cause in the log of the gateway that serves {receiver}."),
         Obstacle::QuotaFull => {
