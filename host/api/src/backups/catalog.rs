@@ -89,7 +89,7 @@ pub(super) fn settings(state: &CatalogState) -> v1::ClusterSettings {
 /// `seen` or cannot be rolled back.
 fn versions(state: &CatalogState, id: GroupId, seen: &mut BTreeSet<GroupId>) -> Option<v1::GroupVersions> {
     let group = state.group(id)?;
-    let top_level = state.sharded_of(group).map_or(group, |sharded| &sharded.record);
+    let top_level = state.top_level_record(group);
     let previous = top_level.previous_plugins();
     if previous.is_empty() || !seen.insert(top_level.id) {
         return None;

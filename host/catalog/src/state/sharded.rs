@@ -76,7 +76,8 @@ impl CatalogState {
     }
 
     /// Returns the sharded group's record if `group` is a range, and otherwise `group` itself.
-    pub(super) fn top_level_record<'a>(&'a self, group: &'a Group) -> &'a Group {
+    #[must_use]
+    pub fn top_level_record<'a>(&'a self, group: &'a Group) -> &'a Group {
         self.sharded_of(group).map_or(group, |sharded| &sharded.record)
     }
 

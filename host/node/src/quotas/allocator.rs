@@ -72,6 +72,7 @@ impl QuotaAllocator {
         usage: UsageByTenant,
     ) {
         self.first_report_at.get_or_insert(now);
+        self.reported_at.retain(|_, at| now.saturating_sub(*at) <= REPORT_TTL);
         self.reported_at.insert(node, now);
         self.tenants.retain(|name, reports| {
             reports.by_node.remove(&node);
@@ -165,7 +166,7 @@ fn stored(catalog: &CatalogState, uses: &Uses<'_>, sizes: &BTreeMap<GroupId, Gro
     for (group, size) in groups() {
         if !uses.get(&size.reporter).is_some_and(|used| used.group_bytes.contains_key(&group.id)) {
             // Deleting or replacing a lost group must free its space.
-            let whole = catalog.sharded_of(group).map_or(group.id, |sharded| sharded.record.id);
+            let whole = catalog.top_level_record(group).id;
             if catalog.is_detached(group.id) || replaced.contains(&whole) {
                 continue;
             }
@@ -274,6 +275,22 @@ mod tests {
         assert_eq!(shares(second * 5, 2).used.commands, 7);
         assert_eq!(shares(second * 5, 2).local_shares.commands, Some(10));
         assert_eq!(shares(second * 7, 2).stored, StoredBytes::default());
+    }
+
+    #[test]
+    fn silent_node_does_not_lower_the_minimum_share() {
+        let max = Rates { commands: Some(600), fuel: None };
+        let catalog = cluster_with(Quotas { rates_max: max, ..Quotas::default() }).catalog;
+        let rates = Rates { commands: RateUsage { used: 600, was_limited: true }, ..Rates::default() };
+        let busy = UsageByTenant::from([(acme(), TenantUsage { rates, ..TenantUsage::default() })]);
+        let mut allocator = QuotaAllocator::default();
+        allocator.record_report(Duration::ZERO, &catalog, NodeId(3), UsageByTenant::new());
+        let idle_share = |now| {
+            allocator.record_report(now, &catalog, NodeId(1), busy.clone());
+            allocator.record_report(now, &catalog, NodeId(2), UsageByTenant::new());
+            allocator.shares(now, &catalog, NodeId(2), &acme()).local_shares.commands
+        };
+        assert_eq!([REPORT_TTL, REPORT_TTL * 2].map(idle_share), [Some(20), Some(30)]);
     }
 
     /// Three nodes start one after another, and each is then saturated with commands.
