@@ -1,7 +1,8 @@
 //! Decides whether an imported or undeleted group fits into its tenant's storage quota.
 
 use quorate_catalog::{CatalogState, Group, Phase};
-use quorate_types::GroupId;
+use quorate_types::{GroupId, NodeId, has_lost_quorum};
+use std::collections::BTreeSet;
 
 /// Groups of up to `1 / NEGLIGIBLE_DIVISOR` of the quota are admitted without measuring the others. A restore of
 /// thousands of groups would otherwise take quadratic time.
@@ -37,12 +38,6 @@ impl Entrance {
     }
 }
 
-/// Iterates over a tenant's groups and ranges, each with the ID of its whole group.
-fn groups_of<'a>(catalog: &'a CatalogState, tenant: &'a str) -> impl Iterator<Item = (GroupId, &'a Group)> {
-    let groups = catalog.groups().filter(move |group| group.name.tenant() == tenant);
-    groups.map(|group| (catalog.sharded_of(group).map_or(group.id, |sharded| sharded.record.id), group))
-}
-
 /// The groups and ranges that must fit into the quota together.
 #[derive(Debug, Default)]
 pub struct Occupants {
@@ -54,10 +49,18 @@ pub struct Occupants {
 impl Occupants {
     /// Selects those for the group `entering`. Of two concurrent imports, the one that began first has priority.
     #[must_use]
-    pub fn new(catalog: &CatalogState, entering: &Group) -> Self {
+    pub fn new(
+        catalog: &CatalogState,
+        entering: &Group,
+        entrance: Entrance,
+        reachable: &BTreeSet<NodeId>,
+    ) -> Self {
         let replaced = entering.origin.as_ref().and_then(|origin| origin.replaces);
         let mut occupants = Self::default();
-        for (id, group) in groups_of(catalog, entering.name.tenant()) {
+        for group in catalog.groups().filter(|group| group.name.tenant() == entering.name.tenant()) {
+            let id = catalog.top_level_record(group).id;
+            // An outage must not prevent a restore.
+            let is_exempt = entrance == Entrance::Import && has_lost_quorum(&group.members, reachable);
             let counts = match group.phase {
                 Phase::Active => Some(id) != replaced,
                 Phase::Importing(_) => id < entering.id && !group.phase.awaits_state(),
@@ -65,7 +68,7 @@ impl Occupants {
             };
             if id == entering.id {
                 occupants.entering.push(group.id);
-            } else if counts {
+            } else if counts && !is_exempt {
                 occupants.others.push(group.id);
             }
         }
@@ -76,6 +79,16 @@ impl Occupants {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::placement::tests::cluster::Cluster;
+
+    #[test]
+    fn only_an_import_leaves_out_groups_without_a_quorum() {
+        let catalog = Cluster::new(4, &[[1, 2, 3], [1, 2, 4], [1, 3, 4]]).catalog;
+        let (entering, reachable) = (catalog.group(GroupId(1)).unwrap(), [NodeId(1), NodeId(2)].into());
+        let others = |entrance| Occupants::new(&catalog, entering, entrance, &reachable).others;
+        assert_eq!(others(Entrance::Import), [GroupId(2)]);
+        assert_eq!(others(Entrance::Undelete), [GroupId(2), GroupId(3)]);
+    }
 
     #[test]
     fn only_an_undeletion_may_exceed_the_quota() {

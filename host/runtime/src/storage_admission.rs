@@ -4,11 +4,7 @@
 //! and starts from zero after an election.
 
 use crate::{
-    Deadline, RequestError,
-    catalog::Catalog,
-    cluster::{Cluster, has_lost_quorum},
-    replicas::Registry,
-    resharding::Resharders,
+    Deadline, RequestError, catalog::Catalog, cluster::Cluster, replicas::Registry, resharding::Resharders,
 };
 use futures::{StreamExt, stream};
 use quorate_catalog::{CatalogReply, Change, Group, LifecycleChange};
@@ -55,18 +51,11 @@ impl StorageAdmission {
     }
 
     async fn admit(&self, group: &Group, quota_bytes: u64, entrance: Entrance) -> Result<(), RequestError> {
-        let state = self.cluster.catalog_state();
-        let Occupants { entering, mut others } = Occupants::new(&state, group);
+        let Occupants { entering, others } =
+            Occupants::new(&self.cluster.catalog_state(), group, entrance, &self.cluster.reachable());
         let bytes = self.stored_bytes(entering).await;
         if is_negligible(bytes, quota_bytes) {
             return Ok(());
-        }
-        if entrance == Entrance::Import {
-            // An outage must not prevent a restore.
-            let reachable = self.cluster.reachable();
-            others.retain(|id| {
-                state.group(*id).is_some_and(|other| !has_lost_quorum(&other.members, &reachable))
-            });
         }
         let other_bytes = self.stored_bytes(others).await;
         if entrance.fits(bytes, other_bytes, quota_bytes) {

@@ -62,7 +62,7 @@ pub use kind::{CheckpointMode, MachineKind};
 pub use label::{Label, LabelError, LabelKey, LabelValue, Labels};
 pub use level::Level;
 pub use limits::{COMMAND_BYTES_MAX, EVENT_BYTES_MAX, GroupLimits, LimitError, TABLE_ELEMENTS_MAX};
-pub use member::{Member, MemberRole};
+pub use member::{Member, MemberRole, has_lost_quorum};
 pub use name::{
     GroupName, NAME_PART_BYTES_MAX, NameError, PluginName, PluginReference, PluginVersion, TenantName,
     VERSION_BYTES_MAX, check_name_part,

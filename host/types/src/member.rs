@@ -2,7 +2,7 @@
 
 use crate::{NodeId, ReplicaId};
 use serde::{Deserialize, Serialize};
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 /// A replica's role in its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -60,4 +60,12 @@ pub struct Member {
     /// The node that hosts the replica.
     pub node: NodeId,
     pub role: MemberRole,
+}
+
+/// Whether a group has lost its quorum, because at least half of its voters are unreachable.
+#[must_use]
+pub fn has_lost_quorum(members: &[Member], reachable: &BTreeSet<NodeId>) -> bool {
+    let voters = members.iter().filter(|member| member.role.is_voting());
+    let unreachable = voters.clone().filter(|member| !reachable.contains(&member.node)).count();
+    unreachable > 0 && 2 * unreachable >= voters.count()
 }

@@ -64,7 +64,8 @@ impl<W> RunningReplica<W> {
             return Ok(());
         }
         self.applying_requests = requests;
-        self.replica.set_lookups(self.limiter.meter().lookups_for(&entry.body, self.lifecycle.is_leader()));
+        let lookups = self.limiter.meter().count_entry(&entry.body, self.lifecycle.is_leader());
+        self.replica.set_lookups(lookups);
         let code = self.replica.code();
         let stale_bytes = (planted!(TimerGrowthUncounted) && matches!(entry.body, EntryBody::Timers { .. }))
             .then(|| self.replica.stored_size().plugin_bytes);

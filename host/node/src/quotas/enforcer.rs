@@ -98,6 +98,20 @@ impl LocalTenant {
         })
     }
 
+    /// Whether this node should purge a deleted group to make room under a quota of `max` bytes.
+    fn needs_purge(&self, stored: StoredBytes, max: u64, memory: FullnessDecision) -> bool {
+        // Freeing storage does not help a memory machine that is full because of the memory quota.
+        let is_full = self.leaders().any(|replica| {
+            replica.applied.full.is_some()
+                && (replica.kind == MachineKind::Store || memory.is_full == Some(false))
+        });
+        // Groups without a leader may be the cause of the mark, and must not lower the threshold.
+        let threshold = if is_full && stored.leaderless == 0 { low_watermark(max) } else { max };
+        // A purge cannot be undone, so it needs sizes that are known.
+        let verified_bytes = stored.with_leaders().saturating_sub(stored.outdated);
+        self.leaders().next().is_some() && verified_bytes > threshold
+    }
+
     /// A full memory machine counts even without an instance. A refused command discards the instance, and the drop
     /// in usage would otherwise lift the mark.
     fn memory_bytes(&self, catalog: &CatalogState) -> u64 {
@@ -183,18 +197,7 @@ impl TenantState {
         if let Some(is_full) = memory.is_full {
             meter.set_memory_full(is_full);
         }
-        // Freeing storage does not help a memory machine that is full because of the memory quota.
-        let is_full = tenant.leaders().any(|replica| {
-            replica.applied.full.is_some()
-                && (replica.kind == MachineKind::Store || memory.is_full == Some(false))
-        });
-        // A purge cannot be undone, so it needs sizes that are known.
-        let verified_bytes = stored.with_leaders().saturating_sub(stored.outdated);
-        // Groups without a leader may be the cause of the mark, and must not lower the threshold.
-        let lowers_threshold = is_full && stored.leaderless == 0;
-        let needs_storage = tenant.leaders().next().is_some()
-            && max
-                .is_some_and(|max| verified_bytes > if lowers_threshold { low_watermark(max) } else { max });
+        let needs_storage = max.is_some_and(|max| tenant.needs_purge(stored, max, memory));
         effects.extend(self.eviction.measure(deleted.filter(|_| needs_storage)).map(QuotaEffect::Evict));
         [storage, memory]
     }

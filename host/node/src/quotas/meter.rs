@@ -154,7 +154,7 @@ impl Meter {
     }
 
     /// Counts an entry that a local replica applies, and returns how exactly to count its writes.
-    pub(crate) fn lookups_for(&self, entry: &EntryBody, is_leader: bool) -> Lookups {
+    pub(crate) fn count_entry(&self, entry: &EntryBody, is_leader: bool) -> Lookups {
         let commands = if let EntryBody::Commands { commands, .. } = entry { commands.len() } else { 1 };
         self.applied_commands.fetch_add(commands as u64, Relaxed);
         match self.storage_limit() {
@@ -242,9 +242,9 @@ mod tests {
     fn only_a_busy_tenant_without_a_storage_quota_samples_its_writes() {
         let (meter, entry) = (Meter::default(), EntryBody::Timers { time_ms: 0 });
         let after = |entries| {
-            (0..entries).for_each(|_| _ = meter.lookups_for(&entry, false));
+            (0..entries).for_each(|_| _ = meter.count_entry(&entry, false));
             meter.take_usage(SECOND);
-            [true, false].map(|is_leader| meter.lookups_for(&entry, is_leader))
+            [true, false].map(|is_leader| meter.count_entry(&entry, is_leader))
         };
         assert_eq!([after(1_100), after(900)], [[Lookups::Sample; 2], [Lookups::Moderate; 2]]);
         meter.set_storage_limit(Some(1), 0);

@@ -1,8 +1,8 @@
 //! Reports the parts of a group's status that the catalog does not record, as this node observes them.
 
 use super::Catalog;
-use crate::{cluster::has_lost_quorum, view::SnapshotFailureView};
-use quorate_types::{GroupId, Member, NodeId};
+use crate::view::SnapshotFailureView;
+use quorate_types::{GroupId, Member, NodeId, has_lost_quorum};
 use std::collections::BTreeSet;
 
 impl Catalog {

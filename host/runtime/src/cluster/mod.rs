@@ -29,13 +29,6 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// Whether a group has lost its quorum, because at least half of its voters are unreachable.
-pub(crate) fn has_lost_quorum(members: &[Member], reachable: &BTreeSet<NodeId>) -> bool {
-    let voters = members.iter().filter(|member| member.role.is_voting());
-    let unreachable = voters.clone().filter(|member| !reachable.contains(&member.node)).count();
-    unreachable > 0 && 2 * unreachable >= voters.count()
-}
-
 /// This node's view of the cluster: its nodes, their addresses, and which of them are reachable.
 pub(crate) struct Cluster {
     pub(crate) config: Arc<NodeConfig>,

@@ -3,7 +3,6 @@
 use super::History;
 use crate::{
     clock,
-    cluster::has_lost_quorum,
     counters::{CallKind, DurationHistogram, calls::CallCounters},
     metrics::{cpu_time, resident_bytes},
     spawn_blocking,
@@ -13,6 +12,7 @@ use quorate_node::history::{
 };
 use quorate_proto::v1::{HistorySample, TimelineEvent, TimelineKind};
 use quorate_storage::HistoryFile;
+use quorate_types::has_lost_quorum;
 use std::{
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},

@@ -3,7 +3,6 @@
 use super::{Family, Labels, NodeMetrics, outboxes, problems, retention};
 use crate::{
     clock,
-    cluster::has_lost_quorum,
     counters::label,
     inbox::RaftStats,
     replicas::{LocalReplica, ReplicaShared},
@@ -11,7 +10,7 @@ use crate::{
 };
 use quorate_catalog::CatalogState;
 use quorate_consensus::ReplicaLag;
-use quorate_types::{GroupId, NodeId};
+use quorate_types::{GroupId, NodeId, has_lost_quorum};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::Ordering},

@@ -2,15 +2,11 @@
 //! with the next node.
 
 use crate::{
-    Deadline,
-    cluster::{Cluster, has_lost_quorum},
-    controller::ControllerHandle,
-    replicas::Registry,
-    requests::Requests,
+    Deadline, cluster::Cluster, controller::ControllerHandle, replicas::Registry, requests::Requests,
     view::ReplicaState,
 };
 use futures::{StreamExt, stream};
-use quorate_types::GroupId;
+use quorate_types::{GroupId, has_lost_quorum};
 use std::{
     sync::{
         Arc, Once,

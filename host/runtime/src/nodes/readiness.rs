@@ -1,9 +1,10 @@
 //! Decides whether load balancers should send requests to this node.
 
 use super::Nodes;
-use crate::{LiveConfig, clock, cluster::has_lost_quorum};
+use crate::{LiveConfig, clock};
 use futures::{Stream, stream};
 use quorate_node::Isolation;
+use quorate_types::has_lost_quorum;
 use std::time::Duration;
 use tokio::time::timeout;
 

@@ -1,14 +1,14 @@
 //! Summarizes a replica's health.
 
 use super::ReplicaShared;
-use crate::{clock, cluster::has_lost_quorum, view::ReplicaState};
+use crate::{clock, view::ReplicaState};
 use quorate_catalog::{CatalogState, Group};
 use quorate_node::{
     monitoring::{OutboxReport, ReplicaReport, ReplicaRunState, TimerObstacles, near_limits},
     resharding::is_oversized,
 };
 use quorate_replica::tables::EventStream;
-use quorate_types::{MachineKind, NodeId};
+use quorate_types::{MachineKind, NodeId, has_lost_quorum};
 use std::collections::BTreeSet;
 
 pub(crate) fn run_state(state: &ReplicaState) -> ReplicaRunState {

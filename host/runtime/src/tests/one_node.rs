@@ -10,6 +10,7 @@ use super::{
 use crate::{Consistency, CreateGroup, Deadline, NodeConfig, ReplicaState, RequestError};
 use bytes::Bytes;
 use quorate_catalog::{AccessChange, Quotas};
+use quorate_node::RoleChange;
 use quorate_replica::ports::{GroupLimits, Outcome, TrapKind};
 use quorate_types::{Admission, CheckpointMode, GroupId, MachineKind, NodeId, PluginDigest, TenantName};
 use std::{fs, time::Duration};
@@ -313,6 +314,27 @@ async fn deleted_group_is_removed_from_node_and_its_name_can_be_reused() {
     cluster.start_node(1).await;
     cluster.submit(second, "a").await;
     assert!(cluster.replica(1, first).await.is_none(), "the deleted replica must not reappear");
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leader_answers_from_its_state_only_once_it_has_applied_its_term() {
+    let mut cluster = Cluster::start(1).await;
+    let group = cluster.create_group("acme/counter", counter()).await.id;
+    cluster.submit(group, "a").await;
+    let replica = cluster.registry(1).get(group).expect("the replica exists").shared.clone();
+    let (role, node, name) = (replica.raft_role(), cluster.node(1), name("acme/counter"));
+    let priority = {
+        let configuration = &replica.progress().applied.configuration;
+        configuration.priority(configuration.members[0].replica)
+    };
+    // An unchanged priority needs no entry, so a stale leader would report success.
+    let set_priority = |deadline| node.leadership.set_priority(&name, NodeId(1), priority, deadline);
+    replica.set_raft_role(RoleChange { term: role.term + 1, ..role });
+    let early = set_priority(Deadline::after(Duration::ZERO)).await;
+    assert!(matches!(early, Err(RequestError::GroupNotReady { .. })), "{early:?}");
+    replica.set_raft_role(role);
+    set_priority(test_deadline()).await.expect("the leader has caught up");
     cluster.stop_all().await;
 }
 

@@ -3,7 +3,7 @@
 use super::*;
 use crate::{placement::tests::cluster::Cluster, quotas::QuotaAllocator};
 use quorate_catalog::{AccessChange, Change, LifecycleChange, Quotas};
-use quorate_replica::{Command, EntryBody, in_memory::InMemoryReplica};
+use quorate_replica::{Command, EntryBody, in_memory::InMemoryReplica, ports::QuotaFull};
 use quorate_replica_testing::NativePlugin;
 use quorate_types::{GroupLimits, NodeId, PluginDigest};
 
@@ -144,6 +144,18 @@ fn group_without_a_leader_purges_nothing() {
         (0..4).flat_map(pass).any(|effect| matches!(effect, QuotaEffect::Evict(_)))
     };
     assert_eq!([60, 0].map(purges), [false, true]);
+}
+
+#[test]
+fn full_tenant_purges_below_its_quota_only_if_all_groups_have_a_leader() {
+    let mut live = leader(LIVE, 99);
+    Arc::make_mut(&mut live.applied).full = Some(QuotaFull::new(99));
+    let tenant = LocalTenant { replicas: vec![live], ..LocalTenant::default() };
+    let purges = |leaderless| {
+        let stored = StoredBytes { counted: 99 + leaderless, leaderless, ..StoredBytes::default() };
+        tenant.needs_purge(stored, 100, FullnessDecision::default())
+    };
+    assert_eq!([0, 50].map(purges), [true, false]);
 }
 
 #[test]

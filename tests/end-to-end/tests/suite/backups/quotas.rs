@@ -15,10 +15,14 @@ async fn tenant() -> Fixture {
 }
 
 async fn await_usage(fixture: &Fixture) {
+    await_stored_bytes(fixture, GROUP_BYTES).await;
+}
+
+async fn await_stored_bytes(fixture: &Fixture, bytes_min: u64) {
     let client = fixture.cluster.client(ClientConfig::default()).expect("a client");
     wait::until("the usage is reported", async || {
         let bytes = client.list_tenants(None).await.map_err(|error| error.to_string())?[0].stored_bytes;
-        (bytes >= Some(GROUP_BYTES)).then_some(()).ok_or(format!("{bytes:?}"))
+        (bytes >= Some(bytes_min)).then_some(()).ok_or(format!("{bytes:?}"))
     })
     .await;
 }
@@ -29,8 +33,12 @@ fn suggested(message: &str) -> String {
 }
 
 fn fill(fixture: &Fixture, group: &str) {
+    put_large_value(fixture, group, "large");
+}
+
+fn put_large_value(fixture: &Fixture, group: &str, key: &str) {
     let value: String = (0..GROUP_BYTES).map(|_| 'x').collect();
-    fixture.ok(&format!("submit test/{group} 'put large {value}'"));
+    fixture.ok(&format!("submit test/{group} 'put {key} {value}'"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -131,7 +139,7 @@ async fn purge_makes_room_for_a_restore_at_once() {
 }
 
 /// Starts a tenant whose group `pairs` has lost its quorum. Returns a node that still has a replica of it.
-async fn tenant_with_lost_group() -> (Fixture, u64) {
+async fn tenant_with_lost_group(values: u64) -> (Fixture, u64) {
     // A new leader of the catalog would not know the group's size.
     let configuration = "[timeouts]\nelection_ms = 10000\n".to_owned();
     let mut fixture = Fixture::start_with(Settings { nodes: 3, configuration, ..Settings::default() }).await;
@@ -141,14 +149,15 @@ async fn tenant_with_lost_group() -> (Fixture, u64) {
     fixture.cluster.create_on("pairs", "kv", &[lost, survivor]).await;
     fixture.cluster.transfer_leadership("pairs", lost).await;
     fixture.ok("tenant create test");
-    fixture.ok("tenant quota test --stored-bytes 30000");
+    fixture.ok(&format!("tenant quota test --stored-bytes {}", values * 30_000));
     fill(&fixture, "pairs");
+    (1..values).for_each(|index| put_large_value(&fixture, "pairs", &format!("key{index}")));
     fixture.ok("backup create ARCHIVE --tenant test");
-    await_usage(&fixture).await;
+    await_stored_bytes(&fixture, values * GROUP_BYTES).await;
     fixture.cluster.node_mut(lost).kill();
     wait::until("the tenant has a group without a leader", async || {
         let tenant = fixture.ok("tenant describe test");
-        if tenant.contains("KiB in groups without a leader") { Ok(()) } else { Err(tenant) }
+        if tenant.contains("iB in groups without a leader") { Ok(()) } else { Err(tenant) }
     })
     .await;
     let client = fixture.cluster.client(ClientConfig::default()).expect("a client");
@@ -162,7 +171,7 @@ async fn tenant_with_lost_group() -> (Fixture, u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_group_counts_but_does_not_prevent_its_replacement() {
-    let (fixture, survivor) = tenant_with_lost_group().await;
+    let (fixture, survivor) = tenant_with_lost_group(1).await;
     let report = fixture.json(&format!("backup restore ARCHIVE --tenant test --replace --nodes {survivor}"));
     assert!(report.to_string().contains("whose nodes are down: test/pairs~1;"), "{report}");
     assert_eq!(fixture.ok("query test/pairs 'get large'").len() as u64, GROUP_BYTES);
@@ -170,9 +179,16 @@ async fn lost_group_counts_but_does_not_prevent_its_replacement() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_group_does_not_prevent_its_restore_under_another_name() {
-    let (fixture, survivor) = tenant_with_lost_group().await;
+    let (fixture, survivor) = tenant_with_lost_group(1).await;
     let report =
         fixture.json(&format!("backup restore ARCHIVE test/pairs --as test/copy --nodes {survivor}"));
     assert!(report.to_string().contains("whose nodes are down: test/pairs;"), "{report}");
     fixture.ok(&suggested(report.to_string().split("nodes are down").nth(1).expect("a warning")));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_group_beyond_the_reserve_does_not_prevent_a_new_one() {
+    let (fixture, survivor) = tenant_with_lost_group(45).await;
+    fixture.ok("tenant quota test --stored-bytes 30000");
+    fixture.ok(&format!("group create test/new --plugin test/kv@1 --nodes {survivor}"));
 }
