@@ -45,14 +45,10 @@ impl ReplicaUsage {
     }
 
     fn outdated_bytes(&self) -> u64 {
-        if !self.has_caught_up() || (self.size.is_outdated && self.size.follows_entries) {
-            self.stored_bytes()
-        } else if self.size.follows_entries {
-            self.size.unverified_bytes.min(self.stored_bytes())
-        } else {
-            // A memory machine's count is that of a checkpoint, and includes no estimate.
-            0
-        }
+        // A write that was not looked up may have replaced a pair of any size. A memory machine's count is that of a
+        // checkpoint, and includes no estimate.
+        let is_estimate = self.size.follows_entries && self.size.is_estimate();
+        if is_estimate || !self.has_caught_up() { self.stored_bytes() } else { 0 }
     }
 
     /// Whether a timer entry would free storage. Retained events and idempotency keys expire only when an entry is

@@ -68,7 +68,7 @@ fn deleted_group_delays_the_mark_only_by_its_own_size() {
 #[test]
 fn outdated_size_purges_nothing() {
     let mut live = leader(LIVE, 90);
-    for doubt in [(true, 0), (false, 80)] {
+    for doubt in [(true, 0), (false, 1)] {
         (live.size.is_outdated, live.size.unverified_bytes) = doubt;
         assert_eq!(effects(4, live.clone(), 90), [QuotaEffect::Measure(LIVE)]);
     }
