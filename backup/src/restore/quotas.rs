@@ -67,17 +67,23 @@ impl Restorer {
         for tenant in
             restored.iter().map(|restored| tenant_prefix(&restored.group.name)).collect::<BTreeSet<_>>()
         {
-            let lost = match self.cancellable(self.lost_groups_under_quota(tenant)).await {
-                Ok(lost) if lost.is_empty() => continue,
-                Ok(lost) => list_names(lost),
-                Err(error) => format!("they could not be listed ({error})"),
-            };
-            warnings.push(format!(
-                "the storage quota was checked without the groups whose nodes are down: {lost}; if they exceed it when \
-                 they return, tenant {tenant} becomes full, and deleted or replaced groups are purged within seconds; \
-                 to prevent that, have a cluster admin run `quorate tenant quota {tenant} --remove stored-bytes` until \
-                 you have purged those that you do not need"
-            ));
+            match self.cancellable(self.lost_groups_under_quota(tenant)).await {
+                Ok(lost) if lost.is_empty() => {}
+                Ok(lost) => warnings.push(format!(
+                    "the storage quota was checked without the groups whose nodes are down: {}; if they exceed it when \
+                     they return, tenant {tenant} becomes full, and deleted or replaced groups are purged within seconds; \
+                     to prevent that, have a cluster admin run `quorate tenant quota {tenant} --remove stored-bytes` \
+                     until you have purged those that you do not need",
+                    list_names(lost)
+                )),
+                Err(error) => {
+                    warnings.push(format!(
+                        "a storage quota is checked without the groups whose nodes are down, and those could not be \
+                         listed ({error}); check the quotas and the usage with `quorate tenant describe`"
+                    ));
+                    break;
+                }
+            }
         }
         warnings
     }
