@@ -39,7 +39,7 @@ pub struct StoredBytes {
     pub counted: u64,
     /// The size of the changes whose effect on `counted` only a measurement can establish.
     pub unverified: u64,
-    /// The part of `counted` that may be far too high, as after a restart or a split.
+    /// The part of `counted` that may be far too high, as after a restart, a split or a leader change.
     pub outdated: u64,
     /// The part of `counted` that belongs to groups without a leader. Only the catalog's leader knows it.
     pub leaderless: u64,

@@ -144,12 +144,14 @@ struct TenantState {
 }
 
 impl TenantState {
-    /// Corrects the meter, and returns the decisions for the storage quota and the memory quota.
+    /// Corrects the meter, and returns the decisions for the storage quota and the memory quota. `deleted` is the next
+    /// group to purge.
     fn decide(
         &mut self,
         catalog: &CatalogState,
         (record, tenant): (&Tenant, &LocalTenant),
         share: Option<&TenantShare>,
+        deleted: Option<GroupName>,
         effects: &mut Vec<QuotaEffect>,
     ) -> [FullnessDecision; 2] {
         let (meter, local, max) = (&tenant.meter, tenant.stored(), record.quotas.stored_bytes_max);
@@ -171,7 +173,6 @@ impl TenantState {
             self.metered_bytes.max(local.counted).max(self.storage.confirmed_bytes()).min(stored.counted);
         meter.replace_stored_bytes(self.metered_bytes, known_bytes);
 
-        let deleted = max.and_then(|_| catalog.deleted_groups(record.name.as_str()).into_iter().next());
         // Deleted groups are purged before others are marked, which takes a few passes. Meanwhile, the bytes that may be
         // theirs do not count.
         let slack_bytes = deleted.as_ref().map_or(0, |_| {
@@ -288,7 +289,10 @@ impl QuotaEnforcer {
             }
             meter.set_memory_limit(quotas.per_node_max.memory_bytes);
             let share = response.and_then(|shares| shares.get(&record.name));
-            let [storage, memory] = state.decide(catalog, (record, tenant), share, &mut effects);
+            let deleted =
+                quotas.stored_bytes_max.and_then(|_| catalog.deleted_groups(name).into_iter().next());
+            let may_purge = deleted.is_some();
+            let [storage, memory] = state.decide(catalog, (record, tenant), share, deleted, &mut effects);
             for replica in tenant
                 .leaders()
                 .filter(|replica| replica.has_caught_up() && can_be_full(replica.kind, catalog.level()))
@@ -301,7 +305,9 @@ impl QuotaEnforcer {
                 if storage.should_measure && replica.needs_expiry(catalog, now.wall_ms) {
                     effects.push(QuotaEffect::Expire(group));
                 }
-                let is_unknown = size.is_outdated && quotas.stored_bytes_max.is_some();
+                // A purge needs a known size, and would come after the mark if it had to wait for the scan.
+                let is_unknown = (size.is_outdated && quotas.stored_bytes_max.is_some())
+                    || (may_purge && replica.outdated_bytes() > 0);
                 if (is_unknown || (decision.should_measure && size.is_estimate()))
                     && self.measurements.is_due(now.monotonic, group, size.total_bytes())
                 {

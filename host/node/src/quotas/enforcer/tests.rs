@@ -75,6 +75,13 @@ fn outdated_size_purges_nothing() {
 }
 
 #[test]
+fn estimate_is_measured_before_a_purge_needs_it() {
+    let mut live = leader(LIVE, 10);
+    live.size.unverified_bytes = 1;
+    assert_eq!(effects(1, live, 10), [QuotaEffect::Measure(LIVE)]);
+}
+
+#[test]
 fn replaying_leader_neither_marks_its_group_nor_purges_another() {
     let mut live = leader(LIVE, 110);
     live.role.term += 1;
