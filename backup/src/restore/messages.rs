@@ -113,7 +113,7 @@ pub(super) fn outsiders_warning<'a>(
     }
     (!outsiders.is_empty()).then(|| {
         format!(
-            "these groups were not restored with the others, and may keep the effects of messages that those have \
+            "these groups were not restored, and may keep the effects of messages that the restored groups have \
              forgotten: {}; check them before you let clients use the tenant",
             list_names(outsiders)
         )

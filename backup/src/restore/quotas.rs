@@ -76,13 +76,10 @@ impl Restorer {
                      until you have purged those that you do not need",
                     list_names(lost)
                 )),
-                Err(error) => {
-                    warnings.push(format!(
-                        "a storage quota is checked without the groups whose nodes are down, and those could not be \
-                         listed ({error}); check the quotas and the usage with `quorate tenant describe`"
-                    ));
-                    break;
-                }
+                Err(error) => warnings.push(format!(
+                    "cannot list the groups of tenant {tenant} whose nodes are down ({error}); if it has a storage \
+                     quota, they can exceed it when they return; check with `quorate tenant describe {tenant}`"
+                )),
             }
         }
         warnings
