@@ -165,8 +165,8 @@ impl Restorer {
             MessageUse::Possible => "may have",
         };
         Some(format!(
-            "the replaced group {has} sent or received messages, and those after the restored point keep their \
-             effects in other groups; to return all groups to one point, restore with --tenant {tenant} --replace"
+            "the replaced group {has} used messages or HTTP calls; if it exchanged messages with other groups after the \
+             restored point, they keep their effects there, unless you restore with --tenant {tenant} --replace"
         ))
     }
 

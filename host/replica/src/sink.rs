@@ -4,7 +4,10 @@
 use crate::ports::{HostFault, SnapshotWriter};
 use std::{
     io::{self, Read, Write},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 /// Lends a snapshot writer to an instance, which takes its sink by value, so that the host can reclaim and
@@ -59,14 +62,43 @@ impl Write for Sink {
     }
 }
 
+/// A sink that keeps only the number of bytes written to it and to its clones.
+#[derive(Clone, Default)]
+pub(crate) struct ByteCounter(Arc<AtomicU64>);
+
+impl ByteCounter {
+    pub(crate) fn bytes(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+impl Write for ByteCounter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 /// Lends the first part of a snapshot to an instance, which takes its source by value, so that the host can
 /// read the rest afterward.
 pub(crate) struct LentReader(SharedSource);
 
 type SharedSource = Arc<Mutex<Option<ReaderState>>>;
 
+/// The bytes that a [`LentReader`] has offered to an instance.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LentBytes {
+    pub(crate) total: u64,
+    pub(crate) were_all_read: bool,
+}
+
 struct ReaderState {
     source: io::Take<Box<dyn Read + Send>>,
+    bytes_max: u64,
     /// Whether the instance has signaled, with a zero-length read, that it left some of the bytes unused.
     has_unused_bytes: bool,
 }
@@ -74,7 +106,8 @@ struct ReaderState {
 impl LentReader {
     /// Lends the first `bytes` bytes of `source`.
     pub(crate) fn new(source: Box<dyn Read + Send>, bytes: u64) -> Self {
-        Self(Arc::new(Mutex::new(Some(ReaderState { source: source.take(bytes), has_unused_bytes: false }))))
+        let state = ReaderState { source: source.take(bytes), bytes_max: bytes, has_unused_bytes: false };
+        Self(Arc::new(Mutex::new(Some(state))))
     }
 
     /// Returns the source to pass to the instance.
@@ -90,10 +123,14 @@ impl LentReader {
         Ok(state.source.into_inner())
     }
 
-    /// Returns whether the instance has consumed all lent bytes. Later reads by the instance fail.
-    pub(crate) fn was_fully_read(self) -> Result<bool, HostFault> {
+    /// Skips any lent bytes that were not read. Later reads by the instance fail.
+    pub(crate) fn finish(self) -> Result<LentBytes, HostFault> {
         let mut state = self.into_state()?;
-        Ok(!state.has_unused_bytes && io::copy(&mut state.source.by_ref().take(1), &mut io::sink())? == 0)
+        let unread_bytes = io::copy(&mut state.source, &mut io::sink())?;
+        Ok(LentBytes {
+            total: state.bytes_max - state.source.limit(),
+            were_all_read: unread_bytes == 0 && !state.has_unused_bytes,
+        })
     }
 
     fn into_state(self) -> Result<ReaderState, HostFault> {
@@ -130,7 +167,9 @@ mod tests {
             if signals_unused {
                 assert_eq!(source.read(&mut []).expect("no fault"), 0);
             }
-            reader.was_fully_read().expect("the source was not reclaimed yet")
+            let lent = reader.finish().expect("the source was not reclaimed yet");
+            assert_eq!(lent.total, 8);
+            lent.were_all_read
         };
         assert!(read(8, false));
         assert!(!read(4, false), "the instance never read the rest");

@@ -58,6 +58,8 @@ pub struct StoredSize {
     pub table_bytes: u64,
     /// The size of the changes whose effect on `plugin_bytes` is unknown or only estimated.
     pub unverified_bytes: u64,
+    /// The last known size of a memory machine's linear memory, or 0.
+    pub memory_bytes: u64,
     /// Whether `plugin_bytes` follows each entry, as it does for a store machine.
     pub follows_entries: bool,
     /// Whether only a new measurement can bound the error, as after a restart or a split.
@@ -77,6 +79,18 @@ impl StoredSize {
     #[must_use]
     pub fn is_estimate(&self) -> bool {
         self.is_outdated || self.unverified_bytes > 0
+    }
+
+    /// Returns the likely size of the plugin's state in a memory machine's next checkpoint, unless it overwrites data.
+    #[must_use]
+    pub fn projected_bytes(&self) -> u64 {
+        self.plugin_bytes.saturating_add(self.unverified_bytes)
+    }
+
+    /// Returns the linear memory that calls may have filled since the last measurement, without allocating more.
+    #[must_use]
+    pub fn changed_memory_bytes(&self) -> u64 {
+        if self.is_estimate() { self.memory_bytes } else { 0 }
     }
 
     /// Whether the count is good enough to split a range in half.
@@ -154,6 +168,7 @@ impl SizeCounter {
             plugin_bytes: bytes.saturating_add_signed(self.sums.growth_bytes - then.growth_bytes),
             table_bytes: table_bytes(tables),
             unverified_bytes: self.sums.unverified_bytes - then.unverified_bytes,
+            memory_bytes: self.memory_bytes.unwrap_or(0),
             follows_entries: self.follows_entries,
             is_outdated: measured_index < self.outdated_index,
             measured_index,

@@ -25,7 +25,7 @@ pub enum Order {
     Full {
         /// The size of the state in bytes, as measured by the leader.
         bytes: u64,
-        /// Whether the rules for messages and migrations apply. Set since level 18.
+        /// Whether the rules for messages, migrations and checkpoints apply. Set since level 18.
         covers_messages: bool,
     },
     /// Lifts the restriction set by `Full`, because the tenant has free capacity again.

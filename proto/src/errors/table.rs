@@ -746,8 +746,8 @@ errors! {
     SNAPSHOT_FAILED {
         code: FAILED_PRECONDITION,
         cause: "the plugin could not save its state, or the host could not write it",
-        remedy: "check the node's log; fix the plugin's `save`, or raise `fuel_per_snapshot` with `quorate group \
-            set`",
+        remedy: "check the node's log; fix the plugin's `save` or `load`, or use `quorate group set` to raise the limit that \
+            it exceeded: `fuel_per_snapshot`, `memory_bytes_max` or `snapshot_bytes_max`",
     }
     /// The node is unavailable, because it cannot write to its disk or has lost written data.
     STORAGE_FAILED {

@@ -59,7 +59,11 @@ impl<W> RunningReplica<W> {
             (false, None) => return,
             (false, Some(_)) => Order::Room,
             (true, Some(full)) if full.covers_messages || !covers_messages => return,
-            (true, _) => Order::Full { bytes: self.replica.stored_size().total_bytes(), covers_messages },
+            (true, _) => {
+                let size = self.replica.stored_size();
+                let bytes = if size.follows_entries { size.total_bytes() } else { size.projected_bytes() };
+                Order::Full { bytes, covers_messages }
+            }
         };
         effects
             .push(ApplyEffect::NotifyRaft(GroupInput::ProposeEntry(EntryBody::Order { time_ms: 0, order })));

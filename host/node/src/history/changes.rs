@@ -108,7 +108,13 @@ fn alarms(
         group.alarms.iter().filter(move |alarm| before.is_none_or(|old| !old.alarms.contains(alarm)));
     changed.filter_map(|alarm| {
         let issue = HealthIssue::Alarm(alarm.node);
-        let condition = Condition::Group { name: &group.name, kind: group.kind, level: state.level(), issue };
+        let condition = Condition::Group {
+            name: &group.name,
+            kind: group.kind,
+            level: state.level(),
+            quotas: None,
+            issue,
+        };
         problem_event(state, condition, alarm.raised_ms, alarm.raised_ms.max(alarm.ended_ms))
     })
 }

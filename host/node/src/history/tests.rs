@@ -191,7 +191,7 @@ fn problems_are_bounded_fairly_and_always_have_a_tenant() {
             loud.chain(["quiet/g".into()]).map(|name| name.parse().unwrap()).collect();
         let events = problem_events(1, 0..20, |_| {
             let (kind, level, issue) = (MachineKind::Store, Level::SUPPORTED_MAX, HealthIssue::Frozen);
-            let frozen = names.iter().map(|name| Condition::Group { name, kind, level, issue });
+            let frozen = names.iter().map(|name| Condition::Group { name, kind, level, quotas: None, issue });
             frozen.chain([Condition::BackupOverdue(&BackupScope::Cluster)]).collect()
         });
         assert_eq!(events.len(), recorded);

@@ -52,7 +52,14 @@ impl<'a> ClusterFacts<'a> {
         for group in groups() {
             let issues = observations.status(group).issues;
             let (name, kind, level) = (&group.name, group.kind, state.level());
-            conditions.extend(issues.into_iter().map(|issue| Condition::Group { name, kind, level, issue }));
+            let quotas = state.access().tenant(name.tenant()).map(|tenant| &tenant.quotas);
+            conditions.extend(issues.into_iter().map(|issue| Condition::Group {
+                name,
+                kind,
+                level,
+                quotas,
+                issue,
+            }));
         }
         conditions.extend(user_keys_above_quota(state, groups()));
         conditions.extend(missing_gateways(self, groups()));

@@ -1,6 +1,7 @@
 //! Provides the description and remedy for each health issue of a group.
 
 use super::{HealthIssue, LimitUsage, Problem, outbox, timers::TYPED_TIMERS_MAX};
+use quorate_catalog::Quotas;
 use quorate_types::{GroupName, Level, MachineKind};
 
 /// Describes a group's health issue. Returns `None` if it only repeats the problem of a node.
@@ -8,10 +9,11 @@ pub(super) fn group_problem(
     name: &GroupName,
     kind: MachineKind,
     level: Level,
+    quotas: Option<&Quotas>,
     issue: HealthIssue,
 ) -> Option<Problem> {
     let (state, remedy) = match issue {
-        HealthIssue::Limit(usage) => near_limit(name, kind, level, usage),
+        HealthIssue::Limit(usage) => near_limit(name, kind, level, quotas, usage),
         HealthIssue::OutboxBacklog(obstacle) => outbox::describe(name, "has overdue messages", obstacle),
         HealthIssue::OutboxFull { holds_timers, obstacle } => {
             let timers = if holds_timers { " fires no timers," } else { "" };
@@ -186,7 +188,13 @@ fn violations(name: &GroupName, count: u64) -> (String, String) {
     (format!("has {count} index violation{plural}, so some lookups are rejected with INDEX_VIOLATED"), remedy)
 }
 
-fn near_limit(name: &GroupName, kind: MachineKind, level: Level, usage: LimitUsage) -> (String, String) {
+fn near_limit(
+    name: &GroupName,
+    kind: MachineKind,
+    level: Level,
+    quotas: Option<&Quotas>,
+    usage: LimitUsage,
+) -> (String, String) {
     let LimitUsage { limit, used, max } = usage;
     let (key, effect, logical_name) = (limit.name(), limit.effect(), name.logical());
     let state = if used < max {
@@ -195,8 +203,15 @@ fn near_limit(name: &GroupName, kind: MachineKind, level: Level, usage: LimitUsa
         format!("has reached its limit {key} ({used} of {max}), so {effect}")
     };
     let raised = used.max(max).saturating_mul(2).min(limit.upper_bound(kind, level));
-    let remedy = if raised > max {
-        format!("Reduce the usage, or run `quorate group set {logical_name} --limit {key}={raised}`.")
+    let capped = quotas.and_then(|quotas| quotas.limits_max.get(key)).map_or(raised, |cap| raised.min(*cap));
+    let remedy = if capped > max {
+        format!("Reduce the usage, or run `quorate group set {logical_name} --limit {key}={capped}`.")
+    } else if raised > max {
+        format!(
+            "Reduce the usage, or have a cluster admin run `quorate tenant quota {} --update --limit {key}={raised}`, and \
+             then run `quorate group set {logical_name} --limit {key}={raised}`.",
+            name.tenant()
+        )
     } else if limit.upper_bound(kind, Level::SUPPORTED_MAX) > max {
         "Reduce the usage, or run `quorate cluster finalize`, after which the limit can be raised.".to_owned()
     } else {

@@ -2,6 +2,7 @@
 
 use super::is_nearly_full;
 use quorate_replica::{
+    StoredSize,
     ports::{AppliedPoint, GroupLimits},
     tables::Tables,
 };
@@ -72,17 +73,15 @@ pub struct LimitUsage {
 }
 
 /// Returns the limits that a replica is close to or has reached.
-///
-/// `saved_bytes` is the size of a memory machine's last snapshot, which is a lower bound on its memory. It is
-/// 0 for a store machine.
 #[must_use]
 pub fn near_limits(
     point: &AppliedPoint,
     limits: &GroupLimits,
-    saved_bytes: u64,
+    size: StoredSize,
     wall_ms: u64,
 ) -> Vec<LimitUsage> {
     let Tables { keys, sessions, .. } = &point.tables;
+    let saved_bytes = if size.follows_entries { 0 } else { size.plugin_bytes };
     let usage = |limit: Limit| {
         let max = limits.get(limit.name())?;
         let near = |used| is_nearly_full(used, max).then_some(used);
@@ -95,7 +94,9 @@ pub fn near_limits(
                 near(sessions.reply_bytes()).filter(|_| sessions.unexpired(wall_ms) > 0)?
             }
             Limit::Timers => point.timers.len() as u64,
-            Limit::MemoryBytes | Limit::SnapshotBytes => saved_bytes,
+            // The last snapshot stands in for a machine that has not run since it was opened.
+            Limit::MemoryBytes => size.memory_bytes.max(saved_bytes),
+            Limit::SnapshotBytes => saved_bytes,
         };
         near(used).map(|used| LimitUsage { limit, used, max })
     };

@@ -41,11 +41,12 @@ pub enum Condition<'a> {
         ranges: u64,
         quota_bytes: u64,
     },
-    /// The kind of machine and the cluster's level determine how far a remedy can raise a limit.
+    /// The kind of machine, the cluster's level and the tenant's quotas determine how far a remedy can raise a limit.
     Group {
         name: &'a GroupName,
         kind: MachineKind,
         level: Level,
+        quotas: Option<&'a Quotas>,
         issue: HealthIssue,
     },
     /// Messages from this group or range have recently failed.
@@ -164,7 +165,9 @@ impl Condition<'_> {
                 user_keys(&largest.logical(), ranges, quota_bytes)
             }
             Self::MessagesFailed(sender, failed) => failed.problem(sender),
-            Self::Group { name, kind, level, issue } => group_problem(name, kind, level, issue)?,
+            Self::Group { name, kind, level, quotas, issue } => {
+                group_problem(name, kind, level, quotas, issue)?
+            }
             Self::NacosGatewayMissing(name) => missing_gateway(name),
         })
     }

@@ -2,9 +2,9 @@
 
 use super::*;
 use quorate_catalog::Quotas;
-use quorate_replica::Obstacle;
+use quorate_replica::{Obstacle, StoredSize, ports::AppliedPoint};
 use quorate_types::{
-    GroupId, GroupName, Level, MachineKind, Member, MemberRole, NodeId, ReplicaId, TenantShare,
+    GroupId, GroupLimits, GroupName, Level, MachineKind, Member, MemberRole, NodeId, ReplicaId, TenantShare,
 };
 
 fn led_by(leader: u64, term: u64) -> ReplicaReport {
@@ -12,7 +12,7 @@ fn led_by(leader: u64, term: u64) -> ReplicaReport {
 }
 
 fn condition(name: &GroupName, issue: HealthIssue) -> Condition<'_> {
-    Condition::Group { name, kind: MachineKind::Memory, level: Level::SUPPORTED_MAX, issue }
+    Condition::Group { name, kind: MachineKind::Memory, level: Level::SUPPORTED_MAX, quotas: None, issue }
 }
 
 /// Assesses a group on nodes 1 to 3 that retains 100 bytes of events.
@@ -115,9 +115,34 @@ fn remedy_exceeds_the_limits_of_memory_only_for_a_store_machine_in_a_finalized_c
         (MachineKind::Memory, Level::RANGES, 1_000_000, "cannot be raised"),
     ] {
         let issue = HealthIssue::Limit(LimitUsage { limit: Limit::IdempotencyKeys, used: max, max });
-        let remedy = Condition::Group { name: &name, kind, level, issue }.problem().unwrap().remedy;
+        let remedy =
+            Condition::Group { name: &name, kind, level, quotas: None, issue }.problem().unwrap().remedy;
         assert!(remedy.contains(expected), "{kind} machine at level {level}: {remedy}");
     }
+}
+
+#[test]
+fn remedy_for_a_limit_respects_the_cap_of_its_tenant() {
+    let (name, kind, level) = ("a/b".parse().unwrap(), MachineKind::Memory, Level::SUPPORTED_MAX);
+    let issue = HealthIssue::Limit(LimitUsage { limit: Limit::Sessions, used: 100, max: 100 });
+    let remedy = |cap| {
+        let quotas = Quotas { limits_max: [("sessions_max".to_owned(), cap)].into(), ..Quotas::default() };
+        Condition::Group { name: &name, kind, level, quotas: Some(&quotas), issue }.problem().unwrap().remedy
+    };
+    assert_eq!(remedy(150), "Reduce the usage, or run `quorate group set a/b --limit sessions_max=150`.");
+    assert_eq!(
+        remedy(100),
+        "Reduce the usage, or have a cluster admin run `quorate tenant quota a --update --limit sessions_max=200`, \
+         and then run `quorate group set a/b --limit sessions_max=200`."
+    );
+}
+
+#[test]
+fn memory_is_near_its_limit_before_any_checkpoint() {
+    let limits = GroupLimits::default();
+    let size = StoredSize { memory_bytes: limits.memory_bytes_max, ..StoredSize::default() };
+    let near = near_limits(&AppliedPoint::joining(), &limits, size, 0);
+    assert_eq!(near.iter().map(|usage| usage.limit).collect::<Vec<_>>(), [Limit::MemoryBytes]);
 }
 
 #[test]

@@ -13,7 +13,7 @@ use super::{
     fullness::{FullnessDecision, FullnessTracker, low_watermark},
     local_shares::LocalShares,
 };
-use crate::{LeadingReplica, RoleChange};
+use crate::{LeadingReplica, RoleChange, monitoring::is_nearly_full};
 use quorate_catalog::{CatalogState, Tenant};
 use quorate_consensus::{Now, Role};
 use quorate_replica::{StoredSize, ports::AppliedPoint};
@@ -92,6 +92,13 @@ impl LocalTenant {
             is_full: sum.is_full || replica.applied.full.is_some(),
             ..sum
         })
+    }
+
+    /// Whether memory machines may be near a quota of `max` bytes, although the count of `bytes` shows no sign of that.
+    /// A small command can fill or free any part of their memory. Each of the `nodes` assumes that the others are like it.
+    fn may_be_near_quota(&self, bytes: u64, max: u64, nodes: usize) -> bool {
+        let changed_bytes: u64 = self.leaders().map(|replica| replica.size.changed_memory_bytes()).sum();
+        is_nearly_full(bytes.saturating_add(changed_bytes.saturating_mul(nodes as u64)), max)
     }
 
     /// Whether this node should purge a deleted group to make room under a quota of `max` bytes.
@@ -207,6 +214,8 @@ pub struct QuotaEnforcer {
     shares: LocalShares,
     tenants: BTreeMap<TenantName, TenantState>,
     measurements: MeasurementSchedule,
+    /// Separate from `measurements`, so that its long intervals delay no urgent one.
+    routine_measurements: MeasurementSchedule,
 }
 
 impl QuotaEnforcer {
@@ -293,6 +302,9 @@ impl QuotaEnforcer {
                 quotas.stored_bytes_max.and_then(|_| catalog.deleted_groups(name).into_iter().next());
             let may_purge = deleted.is_some();
             let [storage, memory] = state.decide(catalog, (record, tenant), share, deleted, &mut effects);
+            let may_be_near_quota = quotas
+                .stored_bytes_max
+                .is_some_and(|max| tenant.may_be_near_quota(state.storage.latest_bytes(), max, nodes));
             for replica in tenant
                 .leaders()
                 .filter(|replica| replica.has_caught_up() && can_be_full(replica.kind, catalog.level()))
@@ -308,9 +320,12 @@ impl QuotaEnforcer {
                 // A purge needs a known size, and would come after the mark if it had to wait for the scan.
                 let is_unknown = (size.is_outdated && quotas.stored_bytes_max.is_some())
                     || (may_purge && replica.outdated_bytes() > 0);
-                if (is_unknown || (decision.should_measure && size.is_estimate()))
-                    && self.measurements.is_due(now.monotonic, group, size.total_bytes())
-                {
+                let needs_measurement = is_unknown
+                    || (decision.should_measure && size.is_estimate())
+                    || (may_be_near_quota
+                        && size.changed_memory_bytes() > 0
+                        && self.routine_measurements.is_routine_due(now.monotonic, group, size.memory_bytes));
+                if needs_measurement && self.measurements.is_due(now.monotonic, group, size.total_bytes()) {
                     effects.push(QuotaEffect::Measure(group));
                 }
             }

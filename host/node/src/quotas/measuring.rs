@@ -9,6 +9,9 @@ const INTERVAL_MIN: Duration = Duration::from_secs(5);
 /// whole state.
 const BYTES_PER_SECOND_MAX: u64 = 16 << 20;
 
+/// How much longer the interval is if nothing shows growth, but it cannot be ruled out.
+const ROUTINE_FACTOR: u32 = 3;
+
 /// Returns the time between two scans of `bytes` that keeps them within their I/O budget.
 pub(crate) fn scan_interval(bytes: u64) -> Duration {
     Duration::from_secs(bytes / BYTES_PER_SECOND_MAX)
@@ -24,11 +27,20 @@ pub(crate) struct MeasurementSchedule {
 impl MeasurementSchedule {
     /// Returns whether a group of `bytes` bytes may be measured now. If so, starts its next interval.
     pub(crate) fn is_due(&mut self, now: Duration, group: GroupId, bytes: u64) -> bool {
+        self.try_start(now, group, INTERVAL_MIN.max(scan_interval(bytes)))
+    }
+
+    /// Like [`is_due`](Self::is_due), with a longer interval.
+    pub(super) fn is_routine_due(&mut self, now: Duration, group: GroupId, bytes: u64) -> bool {
+        self.try_start(now, group, INTERVAL_MIN.max(scan_interval(bytes)) * ROUTINE_FACTOR)
+    }
+
+    fn try_start(&mut self, now: Duration, group: GroupId, interval: Duration) -> bool {
         self.next_due.retain(|_, next| now < *next);
         if self.next_due.contains_key(&group) {
             return false;
         }
-        self.next_due.insert(group, now + INTERVAL_MIN.max(scan_interval(bytes)));
+        self.next_due.insert(group, now + interval);
         true
     }
 }

@@ -33,9 +33,7 @@ pub fn is_size_stale(sharded: &ShardedGroup, range: &RangeState, size: StoredSiz
 }
 
 fn may_have_passed(size: StoredSize, threshold_bytes: u64) -> bool {
-    !size.is_accurate()
-        && (size.plugin_bytes..size.plugin_bytes.saturating_add(size.unverified_bytes))
-            .contains(&threshold_bytes)
+    !size.is_accurate() && (size.plugin_bytes..size.projected_bytes()).contains(&threshold_bytes)
 }
 
 /// Schedules the measurements of the ranges that a node leads.

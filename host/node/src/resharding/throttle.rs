@@ -74,8 +74,7 @@ impl Throttle {
         let earlier = self.excess.take();
         let limit = self.limit_bytes?;
         let (generation, size) = range();
-        let bytes =
-            size.plugin_bytes.saturating_add(if size.follows_entries { 0 } else { size.unverified_bytes });
+        let bytes = if size.follows_entries { size.plugin_bytes } else { size.projected_bytes() };
         let current = earlier.filter(|excess| excess.generation == generation);
         if bytes <= limit {
             // A memory machine's overwrites pass the limit again after each measurement. That must not restart the wait

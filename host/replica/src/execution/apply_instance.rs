@@ -3,6 +3,7 @@
 use crate::{
     MessageAnswer, Overlay, ReplicaFault, ReplicaStart,
     ports::{Call, CallFailure, GroupLimits, HostFault, Instance, LogSink},
+    sink::{ByteCounter, LentBytes, LentReader},
 };
 use bytes::Bytes;
 use quorate_types::{Caller, Position, RangeState, Route};
@@ -131,13 +132,14 @@ pub(crate) struct ApplyInstance {
     log_sink: Arc<dyn LogSink>,
     /// The position of the last call, or of the state that was loaded.
     last_position: Position,
+    loaded: LentBytes,
 }
 
 impl ApplyInstance {
     /// Starts a fresh instance.
     pub(crate) fn start(start: &ReplicaStart, range: Option<&Arc<RangeState>>) -> Result<Self, ReplicaFault> {
         let (instance, log_sink) = (start.start_instance(range)?, start.log_sink.clone());
-        Ok(Self { instance, log_sink, last_position: Position::default() })
+        Ok(Self { instance, log_sink, last_position: Position::default(), loaded: LentBytes::default() })
     }
 
     /// See [`Instance::memory_bytes`].
@@ -152,9 +154,18 @@ impl ApplyInstance {
         source: Box<dyn Read + Send>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
         self.last_position = at;
-        let loaded = self.instance.load(at, source);
+        let reader = LentReader::new(source, u64::MAX);
+        let loaded = self.instance.load(at, reader.source());
         self.write_logs(at);
+        if matches!(loaded, Ok(Ok(()))) {
+            self.loaded = reader.finish()?;
+        }
         loaded
+    }
+
+    /// Describes the saved state that [`load`](Self::load) has loaded.
+    pub(crate) fn loaded(&self) -> LentBytes {
+        self.loaded
     }
 
     /// Loads a state that was saved in another version of the plugin's state format. See
@@ -194,6 +205,12 @@ impl ApplyInstance {
         let saved = self.instance.save(at, sink);
         self.write_logs(at);
         saved
+    }
+
+    /// Returns the size of the saved state, or `None` if the plugin fails to save it.
+    pub(crate) fn into_saved_bytes(self, at: Position) -> Result<Option<u64>, HostFault> {
+        let counter = ByteCounter::default();
+        Ok(self.save(at, Box::new(counter.clone()))?.ok().map(|()| counter.bytes()))
     }
 
     /// Forwards the log lines of the call that has just finished to the sink.

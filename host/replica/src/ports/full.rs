@@ -27,6 +27,10 @@ const SMALL_OUTCOME_BYTES_MAX: usize = 256;
 /// Freeing space can require small writes first: to drain a queue, a command records who has claimed a
 /// message. Small updates that add no pairs are therefore accepted too, until a reserve is used up.
 ///
+/// The host cannot see inside a memory machine, and at first only keeps its linear memory from growing. But loading a
+/// checkpoint leaves free memory: a plugin that loads 1 MB into a heap of 3 MB can grow to 3 MB, and then to 9 MB. Once
+/// a checkpoint has *outgrown* the reserve, the host therefore saves the state after each command to learn its size.
+///
 /// [`AppliedPoint`]: super::AppliedPoint
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuotaFull {
@@ -37,8 +41,12 @@ pub struct QuotaFull {
     /// An upper bound on the state's growth since the group became full, in bytes. Negative if it has shrunk.
     pub growth_bytes: i64,
     /// Whether the rules of level 18 apply: outcomes of messages may use the reserve, while clients' new messages,
-    /// cached replies and migrations are limited.
+    /// cached replies, migrations and the checkpoints of memory machines are limited.
     pub covers_messages: bool,
+    /// The size of a memory machine's saved state when the tenant reached its quota, as the leader estimated it.
+    pub saved_bytes: u64,
+    /// Whether a memory machine's last call followed a checkpoint that exceeds `saved_bytes` by the reserve.
+    pub has_outgrown: bool,
 }
 
 /// A command's net effect on the size of a store.
@@ -66,12 +74,20 @@ impl QuotaFull {
     /// Creates the state of a group that has just become full, at a size of `bytes`.
     #[must_use]
     pub fn new(bytes: u64) -> Self {
-        Self { bytes, growth_bytes: 0, covers_messages: false }
+        Self { bytes, growth_bytes: 0, covers_messages: false, saved_bytes: 0, has_outgrown: false }
     }
 
     /// Returns the state of a memory machine whose size is taken again at its next call.
     pub(crate) fn unmeasured(self) -> Self {
         Self { bytes: 0, growth_bytes: 0, ..self }
+    }
+
+    /// Returns the state of a memory machine after a slice has moved, which neither uses nor renews its reserve.
+    pub(crate) fn resharded(mut self, adopted_bytes: u64, released_bytes: u64) -> Self {
+        if self.covers_messages {
+            self.saved_bytes = self.saved_bytes.saturating_add(adopted_bytes).saturating_sub(released_bytes);
+        }
+        self.unmeasured()
     }
 
     fn reserve_bytes(&self) -> i64 {
@@ -81,7 +97,8 @@ impl QuotaFull {
     /// Whether the outcome of a message may grow the group by `bytes`, after subtracting the message. Outcomes leave
     /// half of the reserve to the timers that process and delete them.
     pub(crate) fn admits_outcome(&self, bytes: i64) -> bool {
-        self.covers_messages && (bytes <= 0 || self.growth_bytes < self.reserve_bytes() / 2)
+        self.covers_messages
+            && (bytes <= 0 || (self.growth_bytes < self.reserve_bytes() / 2 && !self.has_outgrown))
     }
 
     /// Whether a client's command may add messages to an outbox of this size.
@@ -122,7 +139,7 @@ impl QuotaFull {
     /// state at all, and timers stay pending.
     #[must_use]
     pub fn is_exhausted(&self) -> bool {
-        self.growth_bytes >= self.reserve_bytes()
+        self.has_outgrown || self.growth_bytes >= self.reserve_bytes()
     }
 
     /// Returns whether a call's changes may be kept, and if so accounts for them. A call that `uses_reserve`,
@@ -148,6 +165,11 @@ impl QuotaFull {
     pub(crate) fn add_retained(&mut self, bytes_before: u64, bytes_after: u64) {
         self.growth_bytes =
             self.growth_bytes.saturating_add(bytes_after.wrapping_sub(bytes_before).cast_signed());
+    }
+
+    /// Records the size of the checkpoint from which a memory machine's instance was loaded.
+    pub(crate) fn set_checkpoint_bytes(&mut self, bytes: u64) {
+        self.has_outgrown = self.covers_messages && Self::exceeds_reserve(bytes, self.saved_bytes);
     }
 
     /// Returns whether to keep a call that changed a memory machine's linear memory from `before` to `after`

@@ -159,6 +159,8 @@ impl AppliedPoint {
                 bytes: full.bytes,
                 grown: full.growth_bytes,
                 covers_messages: full.covers_messages,
+                saved_bytes: full.saved_bytes,
+                has_outgrown: full.has_outgrown,
             }),
             attested: self
                 .attested
@@ -226,6 +228,8 @@ impl AppliedPoint {
                 bytes: full.bytes,
                 growth_bytes: full.grown,
                 covers_messages: full.covers_messages,
+                saved_bytes: full.saved_bytes,
+                has_outgrown: full.has_outgrown,
             }),
         })
     }
@@ -292,9 +296,13 @@ struct StoredFull {
     bytes: u64,
     #[prost(sint64, tag = "2")]
     grown: i64,
-    /// Written since protocol level 18.
+    /// This and the later fields are written since protocol level 18.
     #[prost(bool, tag = "3")]
     covers_messages: bool,
+    #[prost(uint64, tag = "4")]
+    saved_bytes: u64,
+    #[prost(bool, tag = "5")]
+    has_outgrown: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -405,7 +413,13 @@ mod tests {
                 failure: Some("it trapped".into()),
             })),
             poison: Poison { freeze_after: 3, traps_in_a_row: 4, frozen_at: Some(5) },
-            full: Some(QuotaFull { bytes: 9, growth_bytes: -1, covers_messages: true }),
+            full: Some(QuotaFull {
+                bytes: 9,
+                growth_bytes: -1,
+                covers_messages: true,
+                saved_bytes: 5,
+                has_outgrown: true,
+            }),
             attested: Some(Attested { index: 5, digest: StateDigest([8; 32]) }),
             tables: Sessions::empty(8).into(),
             range: Some(Arc::default()),

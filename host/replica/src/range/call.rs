@@ -91,7 +91,7 @@ impl SliceCall {
             }
             Self::Adopt { state } => {
                 let reader = LentReader::new(Box::new(Cursor::new(state.clone())), u64::MAX);
-                (instance.adopt(position, reader.source(), store)?, !reader.was_fully_read()?)
+                (instance.adopt(position, reader.source(), store)?, !reader.finish()?.were_all_read)
             }
         };
         if is_exempt {

@@ -117,9 +117,13 @@ impl Replica {
                 self.finish_order(point, digest)
             }
             Order::Full { bytes, covers_messages } => {
-                // A memory machine may have no instance now, so its size is measured at its next call.
-                let bytes = if matches!(self.machine, Machine::Store(_)) { *bytes } else { 0 };
-                point.full.get_or_insert(QuotaFull::new(bytes)).covers_messages |= covers_messages;
+                // A memory machine may have no instance now, so its linear memory is measured at its next call.
+                let is_store = matches!(self.machine, Machine::Store(_));
+                let full = point.full.get_or_insert(QuotaFull::new(if is_store { *bytes } else { 0 }));
+                if *covers_messages && !full.covers_messages {
+                    full.covers_messages = true;
+                    full.saved_bytes = if is_store { 0 } else { *bytes };
+                }
                 self.finish_order(point, digest)
             }
             Order::Room => {

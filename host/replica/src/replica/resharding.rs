@@ -7,7 +7,7 @@ use crate::{
     digest::EntryDigest,
     execution::{ApplyInstance, EntryTables, LogCalls},
     overlay::EmptyRangeCache,
-    ports::{AppliedPoint, GroupLimits, HostFault, Outcome, QuotaFull, ScanRange, StoreChanges, StoreView},
+    ports::{AppliedPoint, GroupLimits, HostFault, Outcome, ScanRange, StoreChanges, StoreView},
     range::{RangeChange, RangeEntry, SliceCall, SliceMachine, SliceOutput, state_in_entry},
 };
 use bytes::Bytes;
@@ -66,13 +66,13 @@ impl Replica {
         if let Machine::Memory(machine) = &mut self.machine
             && previous.is_none_or(|previous| previous.generation != range.generation)
         {
-            // Adopted state needs memory, which must not use up the reserve of a full group.
-            point.full = point.full.map(QuotaFull::unmeasured);
-            match &call {
-                Some((SliceCall::Adopt { state }, _)) => self.size.add(state.len() as u64, 0),
-                Some(_) => self.size.add(0, range.outgoing.as_ref().map_or(0, |slice| slice.state_bytes)),
-                None => {}
-            }
+            let (adopted_bytes, released_bytes) = match &call {
+                Some((SliceCall::Adopt { state }, _)) => (state.len() as u64, 0),
+                Some(_) => (0, range.outgoing.as_ref().map_or(0, |slice| slice.state_bytes)),
+                None => (0, 0),
+            };
+            self.size.add(adopted_bytes, released_bytes);
+            point.full = point.full.map(|full| full.resharded(adopted_bytes, released_bytes));
             let in_entry = state_in_entry(entry).map(|_| SliceCall::Adopt { state: Bytes::new() });
             let call = call.map(|(call, reply)| (in_entry.unwrap_or(call), reply));
             let change = RangeChange { range: range.clone(), time_ms: point.time_ms, call };

@@ -41,8 +41,10 @@ impl Replica {
         let Machine::Memory(machine) = &self.machine else { return };
         let input_bytes = match &entry.body {
             EntryBody::Commands { commands, .. } => commands.iter().map(Command::size).sum(),
-            _ => result.commands.len(),
+            _ => 0,
         };
+        // A timer or an empty command changes the state too.
+        let input_bytes = result.commands.len().max(input_bytes);
         self.size.count_calls(input_bytes as u64, machine.memory_bytes());
         let Some(checkpoint) = &result.checkpoint else { return };
         let index = match entry.body {
@@ -57,12 +59,8 @@ impl Replica {
             CheckpointResult::Taken(info) => self.correct_size(StateSize { index, ..info.into() }),
             // The log keeps the changes instead, so a plugin cannot avoid its quota by failing to save.
             CheckpointResult::Failed(_) => {
-                let size = self.stored_size();
-                self.correct_size(StateSize {
-                    index,
-                    bytes: size.plugin_bytes + size.unverified_bytes,
-                    table_bytes: None,
-                });
+                let bytes = self.stored_size().projected_bytes();
+                self.correct_size(StateSize { index, bytes, table_bytes: None });
             }
         }
     }

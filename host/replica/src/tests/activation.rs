@@ -346,7 +346,7 @@ fn migration_of_a_full_group_must_fit_into_the_reserve_from_level_18() {
         });
         disk.plugins.add(digest(2), plugin(2));
         let mut start = disk.start(plugin(1), digest(1), GroupLimits::default());
-        start.initial.full = Some(QuotaFull { bytes: 0, growth_bytes, covers_messages });
+        start.initial.full = Some(QuotaFull { growth_bytes, covers_messages, ..QuotaFull::new(0) });
         // The migration appends a digit to each value.
         let mut loader = start.state.begin_load().unwrap();
         loader.put((0..5_000).map(|key| (format!("{key:04}").into(), "1".into())).collect()).unwrap();
@@ -365,7 +365,7 @@ fn upgrade_timer_of_a_full_group_must_fit_into_twice_the_reserve() {
         let (disk, plugin) = (MemoryDisk::default(), NativePlugin::new(MachineKind::Store));
         disk.plugins.add(digest(2), Arc::new(plugin.with_upgrade_timer()));
         let mut start = disk.start(Arc::new(plugin), digest(1), GroupLimits::default());
-        start.initial.full = Some(QuotaFull { bytes: 0, growth_bytes, covers_messages: true });
+        start.initial.full = Some(QuotaFull { growth_bytes, covers_messages: true, ..QuotaFull::new(0) });
         let result = InMemoryReplica::open_on(start, disk).unwrap().append(activate(1, digest(2))).unwrap();
         record(&result).failure.as_ref().map(|failure| failure.contains("storage quota"))
     };

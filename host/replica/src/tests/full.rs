@@ -1,6 +1,6 @@
 //! Tests of full groups, whose tenant has reached its storage quota.
 
-use super::harness::{Host, reply_text};
+use super::harness::{Host, limits, reply_text};
 use crate::{
     EntryBody, Order,
     ports::{Call, Outcome},
@@ -96,4 +96,71 @@ fn full_memory_machine_defers_timers_once_its_growth_allowance_is_used() {
     }
     apply_order(&mut host, Order::Room);
     assert_eq!(host.fire_timers(20_000).len(), 1);
+}
+
+/// Returns a full memory machine whose state has grown by `bytes` within its linear memory.
+fn grown_memory_machine(bytes: usize) -> Host {
+    let mut host = Host::with_limits(
+        MachineKind::Memory,
+        &[("fuel_per_command", 1 << 30), ("command_bytes_max", 4 << 20)],
+    );
+    host.apply(&["add a 1", "add b 1", "add c 1", "add spare 1"]);
+    apply_order(&mut host, Order::Full { bytes: 100, covers_messages: true });
+    assert!(!host.apply(&["remove spare", &format!("add {} 1", "x".repeat(bytes))]).iter().any(is_full));
+    host
+}
+
+#[test]
+fn memory_machine_stops_growing_once_a_checkpoint_exceeds_the_reserve() {
+    let in_place = |host: &mut Host| _ = host.checkpoint();
+    let in_background = |host: &mut Host| {
+        let checkpoint = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 }).index;
+        host.apply_one("add a 0");
+        host.append(EntryBody::TakeOver { time_ms: 7, checkpoint });
+    };
+    for take_checkpoint in [in_place, in_background] {
+        for (bytes, has_outgrown) in [(1 << 20, false), (2 << 20, true)] {
+            let mut host = grown_memory_machine(bytes);
+            take_checkpoint(&mut host);
+            let calls = host.apply(&["add a 1", "remove b", "add longer 1", "remove c", "add d 1"]);
+            let refused: Vec<_> = calls.iter().map(is_full).collect();
+            assert_eq!(refused, [false, false, has_outgrown, false, false]);
+            let before = host.replica.applied().clone();
+            assert_eq!(before.holds_timers(&limits()), has_outgrown);
+            host.restart();
+            assert_eq!(*host.replica.applied(), before);
+            let longer = if has_outgrown { "0" } else { "1" };
+            assert_eq!(["a", "b", "longer", "d"].map(|name| host.get(name)), ["2", "0", longer, "1"]);
+        }
+    }
+}
+
+#[test]
+fn outgrown_memory_machine_recovers_at_the_checkpoint_after_a_deletion() {
+    let mut host = grown_memory_machine(2 << 20);
+    host.checkpoint();
+    for has_outgrown in [true, false] {
+        assert!(!is_full(&host.apply_one("clear")));
+        assert_eq!(host.replica.applied().full.map(|full| full.has_outgrown), Some(has_outgrown));
+        host.checkpoint();
+    }
+}
+
+#[test]
+fn mark_of_an_earlier_release_ignores_the_size_of_checkpoints() {
+    let mut host = grown_memory_machine(2 << 20);
+    apply_order(&mut host, Order::Room);
+    apply_order(&mut host, Order::Full { bytes: 100, covers_messages: false });
+    host.checkpoint();
+    assert!(!is_full(&host.apply_one("add a 1000")));
+    assert_eq!(host.replica.applied().full.map(|full| full.saved_bytes), Some(0));
+}
+
+#[test]
+fn empty_command_makes_the_size_of_a_memory_machine_an_estimate() {
+    let mut host = Host::new(MachineKind::Memory);
+    host.checkpoint();
+    assert_eq!(host.replica.stored_size().changed_memory_bytes(), 0);
+    host.apply_one("");
+    assert_eq!(host.replica.stored_size().changed_memory_bytes(), 64 << 10);
 }

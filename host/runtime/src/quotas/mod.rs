@@ -221,7 +221,7 @@ impl TenantQuotas {
         }
         let detail = format!(
             "tenant {tenant} has reached its per-node quota of {max} for plugin_memory_bytes: it uses \
-             {bytes} on one node; memory is released when its groups become idle"
+             {bytes} on one node; delete data from its memory machines, or delete one of them"
         );
         Err(RequestError::QuotaExceeded { quota: "plugin_memory_bytes".to_owned(), max: Some(max), detail })
     }

@@ -8,7 +8,7 @@ use quorate_node::{
     resharding::is_oversized,
 };
 use quorate_replica::tables::EventStream;
-use quorate_types::{MachineKind, NodeId, has_lost_quorum};
+use quorate_types::{NodeId, has_lost_quorum};
 use std::collections::BTreeSet;
 
 pub(crate) fn run_state(state: &ReplicaState) -> ReplicaRunState {
@@ -31,7 +31,6 @@ pub(crate) fn report(
     // Work on a copy, because counting unexpired keys is too slow to do while holding the replica's lock.
     let progress = shared.progress().clone();
     let (applied, size) = (&progress.applied, progress.size);
-    let saved_bytes = if shared.kind == MachineKind::Memory { size.plugin_bytes } else { 0 };
     // A hibernating leader does not notice that its quorum is gone.
     let is_isolated = is_leader && has_lost_quorum(&applied.configuration.members, reachable);
     let (outbox, wall_ms) = (&applied.tables.messages.outbox, clock::now().wall_ms);
@@ -51,7 +50,7 @@ pub(crate) fn report(
         state_bytes: size.for_display().total_bytes(),
         pending_bytes: applied.tables.events.as_ref().map_or(0, EventStream::pending_bytes),
         traps_in_a_row: applied.poison.traps_in_a_row,
-        near_limits: near_limits(applied, &group.limits, saved_bytes, wall_ms),
+        near_limits: near_limits(applied, &group.limits, size, wall_ms),
         has_stuck_slice: applied
             .range
             .as_ref()

@@ -66,6 +66,21 @@ fn deleted_group_delays_the_mark_only_by_its_own_size() {
 }
 
 #[test]
+fn changed_memory_machine_is_measured_if_its_memory_could_hide_a_nearly_full_quota() {
+    let is_measured = |(plugin_bytes, unverified_bytes, memory_bytes)| {
+        let size = StoredSize { plugin_bytes, unverified_bytes, memory_bytes, ..StoredSize::default() };
+        let live = ReplicaUsage { kind: MachineKind::Memory, size, ..leader(LIVE, 0) };
+        effects(1, live, 0).contains(&QuotaEffect::Measure(LIVE))
+    };
+    let (may_have_grown, may_have_shrunk, small, unchanged) =
+        ((10, 1, 30), (85, 1, 1), (10, 1, 20), (85, 0, 300));
+    assert_eq!(
+        [may_have_grown, may_have_shrunk, small, unchanged].map(is_measured),
+        [true, true, false, false]
+    );
+}
+
+#[test]
 fn outdated_size_purges_nothing() {
     let mut live = leader(LIVE, 90);
     for doubt in [(true, 0), (false, 1)] {

@@ -11,7 +11,6 @@ use crate::{
     execution::{ApplyInstance, LogCalls, ReplayBase},
     ports::{AppliedPoint, CallFailure, SnapshotInfo},
     replica::activation::StateMigration,
-    sink::LentReader,
     snapshot_source::open_state,
 };
 
@@ -82,20 +81,18 @@ impl MemoryMachine {
         instance: ApplyInstance,
         point: &AppliedPoint,
     ) -> Result<Result<SnapshotInfo, CallFailure>, ReplicaFault> {
-        let operation = "loading a snapshot";
         let mut writer = match save_unfinished(next, instance, &next.header(point.clone()))? {
             Ok(writer) => writer,
             Err(failure) => return Ok(Err(failure)),
         };
         let source = writer.read_back().map_err(ReplicaFault::context("reading a snapshot back"))?;
-        let reader = LentReader::new(source, u64::MAX);
         let mut instance = ApplyInstance::start(next, point.range.as_ref())?;
         let loaded =
-            instance.load(point.position(), reader.source()).map_err(ReplicaFault::context(operation))?;
+            instance.load(point.position(), source).map_err(ReplicaFault::context("loading a snapshot"))?;
         if let Err(failure) = loaded {
             return Ok(Err(failure));
         }
-        if !reader.was_fully_read().map_err(ReplicaFault::context(operation))? {
+        if !instance.loaded().were_all_read {
             let reason = "it did not read the state to its end, and what it leaves would be lost: read what the version before \
                        writes, or give the state another version and migrate it";
             return Ok(Err(CallFailure::Refused(reason.to_owned())));

@@ -239,6 +239,34 @@ struct MemoryEntry<'a> {
     full: Option<QuotaFull>,
 }
 
+impl MemoryEntry<'_> {
+    /// Returns whether the group may keep the call that has just run, if it is [full](QuotaFull). `bytes_before` is the
+    /// size of the linear memory before that call.
+    fn is_within_quota(
+        &mut self,
+        task: &Task,
+        position: Position,
+        bytes_before: u64,
+    ) -> Result<bool, ReplicaFault> {
+        let (Some(full), Some(instance)) = (&mut self.full, &self.machine.instance) else { return Ok(true) };
+        let checkpoint_bytes = instance.loaded().total;
+        full.set_checkpoint_bytes(checkpoint_bytes);
+        // The freed message does not make up for any linear memory.
+        let uses_reserve =
+            matches!(task, Task::Timer(_)) || (task.is_answer() && full.admits_outcome(i64::MAX));
+        if !full.admit_memory(bytes_before, instance.memory_bytes(), uses_reserve) {
+            return Ok(false);
+        }
+        // Saving changes the instance, so the next call rebuilds it, as it does after a refusal.
+        let Some(instance) = self.machine.instance.take_if(|_| full.has_outgrown && !uses_reserve) else {
+            return Ok(true);
+        };
+        let saved_bytes =
+            instance.into_saved_bytes(position).map_err(ReplicaFault::context("measuring the state"))?;
+        Ok(saved_bytes.is_some_and(|bytes| bytes <= checkpoint_bytes))
+    }
+}
+
 impl EntryMachine for MemoryEntry<'_> {
     fn call(
         &mut self,
@@ -255,13 +283,7 @@ impl EntryMachine for MemoryEntry<'_> {
         self.store = Some(store);
         let is_kept = |call: &Call| matches!(call.outcome, Outcome::Reply(_) | Outcome::Rejection(_));
         let mut call = check_output(call);
-        // The freed message does not make up for any linear memory.
-        let uses_reserve = matches!(task, Task::Timer(_))
-            || (self.full.is_some_and(|full| full.admits_outcome(i64::MAX)) && task.is_answer());
-        if let Some(full) = &mut self.full
-            && is_kept(&call)
-            && !full.admit_memory(bytes_before, instance.memory_bytes(), uses_reserve)
-        {
+        if is_kept(&call) && !self.is_within_quota(task, position, bytes_before)? {
             call = Call { fuel: call.fuel, logs: call.logs, ..Call::from_outcome(Outcome::Full) };
         }
         if is_kept(&call) {

@@ -119,7 +119,7 @@ async fn second_restore_replaces_partner_with_the_same_source_even_after_an_inte
     submit(&cluster, "east", "transfer ada west bob 30").await;
     expect_account(&cluster, "west", "bob", "30 0 0").await;
     let report = json(&cluster, &format!("backup restore {second} test/east --replace --paused"));
-    assert!(report.to_string().contains("the replaced group has sent or received messages"), "{report}");
+    assert!(report.to_string().contains("the replaced group has used messages"), "{report}");
     assert_eq!(json(&cluster, &restore)["skipped"], serde_json::json!([]));
     expect_account(&cluster, "east", "ada", "101 0 0").await;
     expect_account(&cluster, "west", "bob", "0 0 0").await;

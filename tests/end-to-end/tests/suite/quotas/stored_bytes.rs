@@ -76,6 +76,43 @@ async fn assert_memory_machine_becomes_full(method: &str) {
     expect_full(&cluster, true, "store", || json!({"rows": 10})).await;
 }
 
+/// Stores rows in a memory machine until the quota refuses one, and returns how many fitted.
+async fn fill_memory(cluster: &Cluster) -> usize {
+    let mut rows = 0;
+    while cluster.submit_to(1, "app", &call("store", &json!({"rows": 1}))).await.is_ok() {
+        rows += 1;
+    }
+    rows
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_memory_machine_gains_no_room_from_repeated_checkpoints() {
+    let cluster = start("", "careless-memory", QUOTA).await;
+    submit(&cluster, "store", json!({"rows": 59})).await;
+    expect_reported_excess(&cluster, 60, 60).await;
+    expect_full(&cluster, true, "store", || json!({"rows": 1_000})).await;
+    assert!(fill_memory(&cluster).await > 15, "the free memory exceeds the reserve");
+    for _ in 0..2 {
+        json(&cluster, "group snapshot test/app");
+        assert_eq!(fill_memory(&cluster).await, 0);
+    }
+    submit(&cluster, "stop", json!({})).await;
+    expect_stored_bytes(&cluster, size_of_rows(0)).await;
+    expect_full(&cluster, false, "store", || json!({"rows": 10})).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn usage_follows_a_memory_machine_whose_linear_memory_does_not_change() {
+    for (method, rows) in [("store", 62), ("stop", 0)] {
+        let cluster = start("", "careless-memory", QUOTA).await;
+        submit(&cluster, "store", json!({"rows": 41})).await;
+        json(&cluster, "group snapshot test/app");
+        expect_stored_bytes(&cluster, size_of_rows(42)).await;
+        submit(&cluster, method, json!({"rows": 20})).await;
+        expect_stored_bytes(&cluster, size_of_rows(rows)).await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn memory_that_a_small_command_allocates_fills_the_quota() {
     assert_memory_machine_becomes_full("store").await;

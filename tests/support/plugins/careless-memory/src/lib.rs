@@ -1,4 +1,4 @@
-//! The commands `burn`, `store` and `pay` of `careless`, in a memory machine.
+//! The commands `burn`, `store`, `stop` and `pay` of `careless`, in a memory machine.
 //!
 //! `storeLater` is like `store`, but a timer adds each row. Every query returns the number of rows.
 
@@ -9,7 +9,7 @@ use quorate_guest::{
     Context, Host, MemoryMachine, MemoryTimers, Message, Rejection, Reply, SnapshotReader, SnapshotWriter,
 };
 use serde_json::Value;
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, Read, Write};
 
 #[derive(Default)]
 struct Careless {
@@ -33,6 +33,7 @@ impl MemoryMachine for Careless {
         match request["method"].as_str() {
             Some("burn") => work::burn(number("steps")?.cast_signed()),
             Some("store") => (0..number("rows")?).for_each(|_| self.add_row()),
+            Some("stop") => self.rows.clear(),
             Some("storeLater") => {
                 (0..number("rows")?).for_each(|id| context.set_timer(id, context.time_ms()));
             }
@@ -60,15 +61,10 @@ impl MemoryMachine for Careless {
     }
 
     fn load(snapshot: &mut SnapshotReader) -> io::Result<Self> {
-        let mut rows = Vec::new();
-        loop {
-            let mut row = vec![0; work::ROW_BYTES];
-            match snapshot.read_exact(&mut row) {
-                Ok(()) => rows.push(row),
-                Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(Self { rows }),
-                Err(error) => return Err(error),
-            }
-        }
+        // Like many real plugins, this leaves a buffer of the snapshot's size as free memory.
+        let mut saved = Vec::new();
+        snapshot.read_to_end(&mut saved)?;
+        Ok(Self { rows: saved.chunks(work::ROW_BYTES).map(<[u8]>::to_vec).collect() })
     }
 }
 
