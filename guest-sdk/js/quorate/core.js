@@ -5,6 +5,16 @@ import * as eventKey from "quorate:machine/event-key@0.1.0";
 import * as host from "quorate:machine/host@0.1.0";
 import { getRandomBytes } from "wasi:random/random@0.2.0";
 
+/** The number of characters that are processed at once. The engine needs about 24 bytes for each that a pattern matches. */
+const CHUNK = 8192;
+const ASCII = /^[\0-\x7f]*$/;
+
+function isAscii(string) {
+  if (string.length <= CHUNK) return ASCII.test(string);
+  for (let i = 0; i < string.length; i += CHUNK) if (!ASCII.test(string.slice(i, i + CHUNK))) return false;
+  return true;
+}
+
 /** An application-level error. Throw it to reject a request: the client receives its text or bytes. A store machine's
  * writes are discarded. A memory machine must throw before it modifies its state. */
 export class Rejection extends Error {
@@ -22,7 +32,7 @@ export function bytes(value) {
   if (value instanceof Uint8Array) return value;
   if (typeof value === "number" || typeof value === "bigint") value = String(value);
   if (typeof value !== "string") throw new TypeError(`expected a string or a Uint8Array, got ${kind(value)}`);
-  const plain = /^[\0-\x7f]*$/.test(value) ? value : unescape(encodeURIComponent(value.toWellFormed()));
+  const plain = isAscii(value) ? value : unescape(encodeURIComponent(value.toWellFormed()));
   const encoded = new Uint8Array(plain.length);
   for (let i = 0; i < plain.length; i++) encoded[i] = plain.charCodeAt(i);
   return encoded;
@@ -36,12 +46,11 @@ function kind(value) {
 /** Decodes UTF-8 bytes, or returns null if they are invalid. Returns a string unchanged. */
 export function text(encoded) {
   if (typeof encoded === "string") return encoded;
-  const CHUNK = 8192;
   let plain = "";
   for (let i = 0; i < encoded.length; i += CHUNK) {
     plain += String.fromCharCode.apply(null, encoded.subarray(i, i + CHUNK));
   }
-  if (/^[\0-\x7f]*$/.test(plain)) return plain;
+  if (isAscii(plain)) return plain;
   try {
     return decodeURIComponent(escape(plain));
   } catch {

@@ -12,6 +12,7 @@ mod components;
 mod determinism;
 mod gateways;
 mod histories;
+mod long_text;
 mod messages;
 mod naming_expiry;
 mod random;
