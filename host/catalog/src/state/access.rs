@@ -59,7 +59,8 @@ impl CatalogState {
         self.groups_of(tenant).filter(|group| !group.phase.is_deleted())
     }
 
-    pub(super) fn groups_of<'a>(&'a self, tenant: &'a str) -> impl Iterator<Item = &'a Group> {
+    /// Returns the groups and ranges of a tenant.
+    pub fn groups_of<'a>(&'a self, tenant: &'a str) -> impl Iterator<Item = &'a Group> {
         // The map is sorted by name, and this is the tenant's lowest possible name.
         let first = format!("{tenant}/0").parse::<GroupName>().ok();
         let names = first.into_iter().flat_map(move |first| self.names.range(first..));

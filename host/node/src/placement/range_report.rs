@@ -19,7 +19,7 @@ pub fn range_report(
     let range = leader.applied.range.as_ref()?;
     let is_settled = range.closed_through >= range.newest_resharding()
         && !size.is_outdated
-        && leader.applied.full.is_none_or(|full| full.growth_bytes <= 0)
+        && leader.applied.full.is_none_or(|full| full.growth_bytes <= 0 && full.outgrown.is_none())
         && !leader.applied.is_fenced()
         && !leader.applied.poison.is_frozen();
     is_settled.then(|| {

@@ -95,10 +95,12 @@ impl LocalTenant {
     }
 
     /// Whether memory machines may be near a quota of `max` bytes, although the count of `bytes` shows no sign of that.
-    /// A small command can fill or free any part of their memory. Each of the `nodes` assumes that the others are like it.
-    fn may_be_near_quota(&self, bytes: u64, max: u64, nodes: usize) -> bool {
+    /// A small command can fill or free any part of their memory. Each of the `nodes` that may lead one assumes that the
+    /// others are like it.
+    fn may_be_near_quota(&self, bytes: u64, max: u64, nodes: impl FnOnce() -> usize) -> bool {
         let changed_bytes: u64 = self.leaders().map(|replica| replica.size.changed_memory_bytes()).sum();
-        is_nearly_full(bytes.saturating_add(changed_bytes.saturating_mul(nodes as u64)), max)
+        changed_bytes > 0
+            && is_nearly_full(bytes.saturating_add(changed_bytes.saturating_mul(nodes() as u64)), max)
     }
 
     /// Whether this node should purge a deleted group to make room under a quota of `max` bytes.
@@ -302,9 +304,12 @@ impl QuotaEnforcer {
                 quotas.stored_bytes_max.and_then(|_| catalog.deleted_groups(name).into_iter().next());
             let may_purge = deleted.is_some();
             let [storage, memory] = state.decide(catalog, (record, tenant), share, deleted, &mut effects);
-            let may_be_near_quota = quotas
-                .stored_bytes_max
-                .is_some_and(|max| tenant.may_be_near_quota(state.storage.latest_bytes(), max, nodes));
+            let may_be_near_quota = quotas.stored_bytes_max.is_some_and(|max| {
+                let machines = catalog.groups_of(name).filter(|group| group.kind == MachineKind::Memory);
+                tenant.may_be_near_quota(state.storage.latest_bytes(), max, || {
+                    machines.take(nodes).count().max(1)
+                })
+            });
             for replica in tenant
                 .leaders()
                 .filter(|replica| replica.has_caught_up() && can_be_full(replica.kind, catalog.level()))

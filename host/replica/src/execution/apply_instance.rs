@@ -163,7 +163,7 @@ impl ApplyInstance {
         loaded
     }
 
-    /// Describes the saved state that [`load`](Self::load) has loaded.
+    /// Describes the saved state that [`load`](Self::load) has loaded. It counts as empty once a slice has left.
     pub(crate) fn loaded(&self) -> LentBytes {
         self.loaded
     }
@@ -288,6 +288,7 @@ impl LogCalls for ApplyInstance {
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
         self.advance_to(position)?;
+        self.loaded.total = 0;
         self.instance.release(position, floor, bytes, sink, store)
     }
 

@@ -29,7 +29,7 @@ const SMALL_OUTCOME_BYTES_MAX: usize = 256;
 ///
 /// The host cannot see inside a memory machine, and at first only keeps its linear memory from growing. But loading a
 /// checkpoint leaves free memory: a plugin that loads 1 MB into a heap of 3 MB can grow to 3 MB, and then to 9 MB. Once
-/// a checkpoint has *outgrown* the reserve, the host therefore saves the state after each command to learn its size.
+/// a checkpoint has *outgrown* the reserve, the host therefore saves the state after each call to learn its size.
 ///
 /// [`AppliedPoint`]: super::AppliedPoint
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,8 +45,41 @@ pub struct QuotaFull {
     pub covers_messages: bool,
     /// The size of a memory machine's saved state when the tenant reached its quota, as the leader estimated it.
     pub saved_bytes: u64,
-    /// Whether a memory machine's last call followed a checkpoint that exceeds `saved_bytes` by the reserve.
-    pub has_outgrown: bool,
+    /// Set while a memory machine's checkpoint exceeds `saved_bytes` by the reserve.
+    pub outgrown: Option<Outgrown>,
+}
+
+/// The size of a memory machine's saved state, while the host measures it after each call. Like a store machine, it
+/// has a reserve for timers and small updates, through which it may free space.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Outgrown {
+    /// The size before the first measured call.
+    pub first_bytes: u64,
+    /// The size after the last call that was kept.
+    pub latest_bytes: u64,
+}
+
+impl Outgrown {
+    pub(crate) fn new(bytes: u64) -> Self {
+        Self { first_bytes: bytes, latest_bytes: bytes }
+    }
+
+    fn growth_bytes(self) -> u64 {
+        self.latest_bytes.saturating_sub(self.first_bytes)
+    }
+
+    /// Returns whether to keep a call that leaves a state of `bytes`, and if so accounts for it. Small updates leave
+    /// half of the reserve to the timers. `None` stands for a state that cannot be saved, which uses up the reserve.
+    pub(crate) fn admit(&mut self, bytes: Option<u64>, uses_reserve: bool) -> bool {
+        let has_reserve = self.growth_bytes() < RESERVE_BYTES_MIN.unsigned_abs() / 2;
+        let growth_max = if has_reserve { GROWTH_PER_PAIR_MAX.unsigned_abs() } else { 0 };
+        let is_admitted =
+            uses_reserve || bytes.is_some_and(|bytes| bytes.saturating_sub(self.latest_bytes) <= growth_max);
+        if is_admitted {
+            self.latest_bytes = bytes.unwrap_or(u64::MAX);
+        }
+        is_admitted
+    }
 }
 
 /// A command's net effect on the size of a store.
@@ -74,20 +107,28 @@ impl QuotaFull {
     /// Creates the state of a group that has just become full, at a size of `bytes`.
     #[must_use]
     pub fn new(bytes: u64) -> Self {
-        Self { bytes, growth_bytes: 0, covers_messages: false, saved_bytes: 0, has_outgrown: false }
+        Self { bytes, growth_bytes: 0, covers_messages: false, saved_bytes: 0, outgrown: None }
     }
 
     /// Returns the state of a memory machine whose size is taken again at its next call.
     pub(crate) fn unmeasured(self) -> Self {
-        Self { bytes: 0, growth_bytes: 0, ..self }
+        Self { bytes: 0, growth_bytes: 0, outgrown: None, ..self }
     }
 
-    /// Returns the state of a memory machine after a slice has moved, which neither uses nor renews its reserve.
+    /// Returns the state of a memory machine after a slice has moved, which is neither growth nor free space.
     pub(crate) fn resharded(mut self, adopted_bytes: u64, released_bytes: u64) -> Self {
         if self.covers_messages {
             self.saved_bytes = self.saved_bytes.saturating_add(adopted_bytes).saturating_sub(released_bytes);
         }
         self.unmeasured()
+    }
+
+    /// Whether the group has used less than `1 / divisor` of its reserve.
+    fn has_reserve(&self, divisor: i64) -> bool {
+        match self.outgrown {
+            Some(outgrown) => outgrown.growth_bytes() < (RESERVE_BYTES_MIN / divisor).unsigned_abs(),
+            None => self.growth_bytes < self.reserve_bytes() / divisor,
+        }
     }
 
     fn reserve_bytes(&self) -> i64 {
@@ -97,8 +138,7 @@ impl QuotaFull {
     /// Whether the outcome of a message may grow the group by `bytes`, after subtracting the message. Outcomes leave
     /// half of the reserve to the timers that process and delete them.
     pub(crate) fn admits_outcome(&self, bytes: i64) -> bool {
-        self.covers_messages
-            && (bytes <= 0 || (self.growth_bytes < self.reserve_bytes() / 2 && !self.has_outgrown))
+        self.covers_messages && (bytes <= 0 || self.has_reserve(2))
     }
 
     /// Whether a client's command may add messages to an outbox of this size.
@@ -139,7 +179,7 @@ impl QuotaFull {
     /// state at all, and timers stay pending.
     #[must_use]
     pub fn is_exhausted(&self) -> bool {
-        self.has_outgrown || self.growth_bytes >= self.reserve_bytes()
+        !self.has_reserve(1)
     }
 
     /// Returns whether a call's changes may be kept, and if so accounts for them. A call that `uses_reserve`,
@@ -167,9 +207,9 @@ impl QuotaFull {
             self.growth_bytes.saturating_add(bytes_after.wrapping_sub(bytes_before).cast_signed());
     }
 
-    /// Records the size of the checkpoint from which a memory machine's instance was loaded.
-    pub(crate) fn set_checkpoint_bytes(&mut self, bytes: u64) {
-        self.has_outgrown = self.covers_messages && Self::exceeds_reserve(bytes, self.saved_bytes);
+    /// Whether a memory machine's checkpoint of this size has outgrown the reserve.
+    pub(crate) fn is_outgrown_by(&self, checkpoint_bytes: u64) -> bool {
+        self.covers_messages && Self::exceeds_reserve(checkpoint_bytes, self.saved_bytes)
     }
 
     /// Returns whether to keep a call that changed a memory machine's linear memory from `before` to `after`
@@ -180,6 +220,9 @@ impl QuotaFull {
     pub(crate) fn admit_memory(&mut self, before: u64, after: u64, uses_reserve: bool) -> bool {
         if self.bytes == 0 {
             self.bytes = before;
+        } else if self.covers_messages {
+            // The memory that a checkpoint needs for loading must not use up the reserve, which would stop the timers.
+            self.bytes += before.saturating_sub(self.current_bytes().max(self.bytes));
         }
         let is_admitted = uses_reserve || after <= before.max(self.bytes);
         let resulting_bytes = if is_admitted { after } else { before };
@@ -207,6 +250,29 @@ mod tests {
         let mut full = QuotaFull { growth_bytes: RESERVE_BYTES_MIN, ..QuotaFull::new(0) };
         assert_eq!((0..1_000).filter(|_| full.admit_migration(UPGRADE_BYTES_MAX)).count(), 256);
         assert!(full.admit_migration(0));
+    }
+
+    #[test]
+    fn memory_for_loading_a_checkpoint_neither_uses_nor_renews_the_reserve() {
+        for (covers_messages, growth_mib) in [(true, 1), (false, 22)] {
+            let mut full = QuotaFull { covers_messages, ..QuotaFull::new(0) };
+            assert!(
+                full.admit_memory(8 << 20, 9 << 20, true) && full.admit_memory(30 << 20, 30 << 20, false)
+            );
+            assert_eq!((full.growth_bytes, full.current_bytes()), (growth_mib << 20, 30 << 20));
+        }
+    }
+
+    #[test]
+    fn outgrown_machine_leaves_half_of_its_reserve_to_timers() {
+        let mut outgrown = Outgrown::new(100);
+        let is_exhausted =
+            |outgrown| QuotaFull { outgrown: Some(outgrown), ..QuotaFull::new(0) }.is_exhausted();
+        assert!(!outgrown.admit(Some(165), false) && !outgrown.admit(None, false));
+        while outgrown.admit(Some(outgrown.latest_bytes + 64), false) {}
+        assert_eq!((outgrown.growth_bytes(), is_exhausted(outgrown)), (512 << 10, false));
+        assert!(outgrown.admit(Some(100 + (1 << 20)), true) && is_exhausted(outgrown));
+        assert!(outgrown.admit(Some(99 + (1 << 20)), false) && !is_exhausted(outgrown));
     }
 
     #[test]

@@ -23,7 +23,7 @@ pub use call::{
     Call, CallFailure, Callback, Event, LifecycleEvent, LogLevel, LogLine, Outcome, Trap, TrapKind,
 };
 pub use fault::HostFault;
-pub use full::{QuotaFull, StoreGrowth};
+pub use full::{Outgrown, QuotaFull, StoreGrowth};
 pub use group::GroupInfo;
 pub use history::History;
 pub use log_sink::{LogSink, NoLogSink};

@@ -1,6 +1,8 @@
 //! The applied point, which is a replica's replicated metadata at one log index, and its stored encoding.
 
-use super::{ActivationRecord, ActivePlugin, GroupLimits, HostFault, PendingTimers, Poison, QuotaFull};
+use super::{
+    ActivationRecord, ActivePlugin, GroupLimits, HostFault, Outgrown, PendingTimers, Poison, QuotaFull,
+};
 use crate::tables::{DiskSummary, Sessions, Tables};
 use prost::Message;
 use quorate_proto::{
@@ -160,7 +162,10 @@ impl AppliedPoint {
                 grown: full.growth_bytes,
                 covers_messages: full.covers_messages,
                 saved_bytes: full.saved_bytes,
-                has_outgrown: full.has_outgrown,
+                outgrown: full.outgrown.map(|Outgrown { first_bytes, latest_bytes }| StoredOutgrown {
+                    first_bytes,
+                    latest_bytes,
+                }),
             }),
             attested: self
                 .attested
@@ -229,7 +234,10 @@ impl AppliedPoint {
                 growth_bytes: full.grown,
                 covers_messages: full.covers_messages,
                 saved_bytes: full.saved_bytes,
-                has_outgrown: full.has_outgrown,
+                outgrown: full.outgrown.map(|StoredOutgrown { first_bytes, latest_bytes }| Outgrown {
+                    first_bytes,
+                    latest_bytes,
+                }),
             }),
         })
     }
@@ -301,8 +309,16 @@ struct StoredFull {
     covers_messages: bool,
     #[prost(uint64, tag = "4")]
     saved_bytes: u64,
-    #[prost(bool, tag = "5")]
-    has_outgrown: bool,
+    #[prost(message, optional, tag = "5")]
+    outgrown: Option<StoredOutgrown>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct StoredOutgrown {
+    #[prost(uint64, tag = "1")]
+    first_bytes: u64,
+    #[prost(uint64, tag = "2")]
+    latest_bytes: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -418,7 +434,7 @@ mod tests {
                 growth_bytes: -1,
                 covers_messages: true,
                 saved_bytes: 5,
-                has_outgrown: true,
+                outgrown: Some(Outgrown { first_bytes: 6, latest_bytes: 7 }),
             }),
             attested: Some(Attested { index: 5, digest: StateDigest([8; 32]) }),
             tables: Sessions::empty(8).into(),

@@ -1,6 +1,6 @@
 //! Tests of full groups, whose tenant has reached its storage quota.
 
-use super::harness::{Host, limits, reply_text};
+use super::harness::{Host, reply_text};
 use crate::{
     EntryBody, Order,
     ports::{Call, Outcome},
@@ -104,10 +104,19 @@ fn grown_memory_machine(bytes: usize) -> Host {
         MachineKind::Memory,
         &[("fuel_per_command", 1 << 30), ("command_bytes_max", 4 << 20)],
     );
-    host.apply(&["add a 1", "add b 1", "add c 1", "add spare 1"]);
+    host.apply(&["add a 1", "add b 1", "add c 1", "add d 1", "add spare 1"]);
     apply_order(&mut host, Order::Full { bytes: 100, covers_messages: true });
-    assert!(!host.apply(&["remove spare", &format!("add {} 1", "x".repeat(bytes))]).iter().any(is_full));
+    assert!(!host.apply(&["remove spare", &add_name("x", bytes)]).iter().any(is_full));
     host
+}
+
+/// Returns a command that adds a number whose name has this length.
+fn add_name(letter: &str, bytes: usize) -> String {
+    format!("add {} 1", letter.repeat(bytes))
+}
+
+fn has_outgrown(host: &Host) -> bool {
+    host.replica.applied().full.is_some_and(|full| full.outgrown.is_some())
 }
 
 #[test]
@@ -115,35 +124,39 @@ fn memory_machine_stops_growing_once_a_checkpoint_exceeds_the_reserve() {
     let in_place = |host: &mut Host| _ = host.checkpoint();
     let in_background = |host: &mut Host| {
         let checkpoint = host.append(EntryBody::BackgroundCheckpoint { time_ms: 7 }).index;
-        host.apply_one("add a 0");
+        assert!(!host.apply(&["remove d", &add_name("d", 1_000)]).iter().any(is_full));
         host.append(EntryBody::TakeOver { time_ms: 7, checkpoint });
     };
     for take_checkpoint in [in_place, in_background] {
-        for (bytes, has_outgrown) in [(1 << 20, false), (2 << 20, true)] {
+        for (bytes, is_measured) in [(1 << 20, false), (2 << 20, true)] {
             let mut host = grown_memory_machine(bytes);
             take_checkpoint(&mut host);
-            let calls = host.apply(&["add a 1", "remove b", "add longer 1", "remove c", "add d 1"]);
-            let refused: Vec<_> = calls.iter().map(is_full).collect();
-            assert_eq!(refused, [false, false, has_outgrown, false, false]);
+            let calls = host.apply(&["add a 1000", "remove b", &add_name("e", 100), "remove c", "add f 1"]);
+            assert_eq!(
+                calls.iter().map(is_full).collect::<Vec<_>>(),
+                [false, false, is_measured, false, false]
+            );
             let before = host.replica.applied().clone();
-            assert_eq!(before.holds_timers(&limits()), has_outgrown);
             host.restart();
             assert_eq!(*host.replica.applied(), before);
-            let longer = if has_outgrown { "0" } else { "1" };
-            assert_eq!(["a", "b", "longer", "d"].map(|name| host.get(name)), ["2", "0", longer, "1"]);
+            let long = if is_measured { "0" } else { "1" };
+            assert_eq!(
+                ["a", "b", &"e".repeat(100), "f"].map(|name| host.get(name)),
+                ["1001", "0", long, "1"]
+            );
         }
     }
 }
 
 #[test]
-fn outgrown_memory_machine_recovers_at_the_checkpoint_after_a_deletion() {
+fn outgrown_memory_machine_fires_timers_and_recovers_at_the_checkpoint_after_a_deletion() {
     let mut host = grown_memory_machine(2 << 20);
     host.checkpoint();
-    for has_outgrown in [true, false] {
-        assert!(!is_full(&host.apply_one("clear")));
-        assert_eq!(host.replica.applied().full.map(|full| full.has_outgrown), Some(has_outgrown));
-        host.checkpoint();
-    }
+    host.apply_one("timer 10 50");
+    assert_eq!((host.fire_timers(1_000).len(), has_outgrown(&host)), (1, true));
+    assert!(!is_full(&host.apply_one("clear")));
+    host.checkpoint();
+    assert!(!is_full(&host.apply_one(&add_name("a", 100))) && !has_outgrown(&host));
 }
 
 #[test]
@@ -152,7 +165,7 @@ fn mark_of_an_earlier_release_ignores_the_size_of_checkpoints() {
     apply_order(&mut host, Order::Room);
     apply_order(&mut host, Order::Full { bytes: 100, covers_messages: false });
     host.checkpoint();
-    assert!(!is_full(&host.apply_one("add a 1000")));
+    assert!(!host.apply(&["remove a", &add_name("a", 100)]).iter().any(is_full));
     assert_eq!(host.replica.applied().full.map(|full| full.saved_bytes), Some(0));
 }
 

@@ -5,7 +5,7 @@ use quorate_replica::ports::{GroupLimits, Outcome};
 use quorate_script::ScriptReplica;
 
 #[test]
-fn long_text_fits_into_a_small_memory_limit() {
+fn js_long_text_fits_into_a_small_memory_limit() {
     let Some(subject) = subject("js", "dictionary") else { return };
     let limits =
         GroupLimits { memory_bytes_max: 12 << 20, fuel_per_command: 2_000_000_000, ..subject.limits };

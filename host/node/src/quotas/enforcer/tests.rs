@@ -73,7 +73,7 @@ fn changed_memory_machine_is_measured_if_its_memory_could_hide_a_nearly_full_quo
         effects(1, live, 0).contains(&QuotaEffect::Measure(LIVE))
     };
     let (may_have_grown, may_have_shrunk, small, unchanged) =
-        ((10, 1, 30), (85, 1, 1), (10, 1, 20), (85, 0, 300));
+        ((10, 1, 70), (85, 1, 1), (10, 1, 69), (85, 0, 300));
     assert_eq!(
         [may_have_grown, may_have_shrunk, small, unchanged].map(is_measured),
         [true, true, false, false]

@@ -3,6 +3,7 @@
 
 mod checkpoints;
 mod migration;
+mod quota;
 mod wake;
 
 use super::{ReplicaStart, background::PendingCheckpoint};
@@ -239,34 +240,6 @@ struct MemoryEntry<'a> {
     full: Option<QuotaFull>,
 }
 
-impl MemoryEntry<'_> {
-    /// Returns whether the group may keep the call that has just run, if it is [full](QuotaFull). `bytes_before` is the
-    /// size of the linear memory before that call.
-    fn is_within_quota(
-        &mut self,
-        task: &Task,
-        position: Position,
-        bytes_before: u64,
-    ) -> Result<bool, ReplicaFault> {
-        let (Some(full), Some(instance)) = (&mut self.full, &self.machine.instance) else { return Ok(true) };
-        let checkpoint_bytes = instance.loaded().total;
-        full.set_checkpoint_bytes(checkpoint_bytes);
-        // The freed message does not make up for any linear memory.
-        let uses_reserve =
-            matches!(task, Task::Timer(_)) || (task.is_answer() && full.admits_outcome(i64::MAX));
-        if !full.admit_memory(bytes_before, instance.memory_bytes(), uses_reserve) {
-            return Ok(false);
-        }
-        // Saving changes the instance, so the next call rebuilds it, as it does after a refusal.
-        let Some(instance) = self.machine.instance.take_if(|_| full.has_outgrown && !uses_reserve) else {
-            return Ok(true);
-        };
-        let saved_bytes =
-            instance.into_saved_bytes(position).map_err(ReplicaFault::context("measuring the state"))?;
-        Ok(saved_bytes.is_some_and(|bytes| bytes <= checkpoint_bytes))
-    }
-}
-
 impl EntryMachine for MemoryEntry<'_> {
     fn call(
         &mut self,
@@ -275,6 +248,7 @@ impl EntryMachine for MemoryEntry<'_> {
         timers: &PendingTimers,
         check_output: impl Fn(Call) -> Call,
     ) -> Result<(Call, u64), ReplicaFault> {
+        self.check_checkpoint_size(position)?;
         let instance = self.machine.instance_before(self.start, position, Some(self.entry), self.growth)?;
         let store = self.store.take().unwrap_or_else(Overlay::empty);
         let bytes_before = instance.memory_bytes();

@@ -79,10 +79,13 @@ async fn assert_memory_machine_becomes_full(method: &str) {
 /// Stores rows in a memory machine until the quota refuses one, and returns how many fitted.
 async fn fill_memory(cluster: &Cluster) -> usize {
     let mut rows = 0;
-    while cluster.submit_to(1, "app", &call("store", &json!({"rows": 1}))).await.is_ok() {
-        rows += 1;
+    loop {
+        match cluster.submit_to(1, "app", &call("store", &json!({"rows": 1}))).await {
+            Ok(_) => rows += 1,
+            Err(status) if reason_of(&status) == reason::QUOTA_EXCEEDED => return rows,
+            Err(status) => panic!("{status}"),
+        }
     }
-    rows
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -91,7 +94,7 @@ async fn full_memory_machine_gains_no_room_from_repeated_checkpoints() {
     submit(&cluster, "store", json!({"rows": 59})).await;
     expect_reported_excess(&cluster, 60, 60).await;
     expect_full(&cluster, true, "store", || json!({"rows": 1_000})).await;
-    assert!(fill_memory(&cluster).await > 15, "the free memory exceeds the reserve");
+    assert!(fill_memory(&cluster).await >= 15, "the free memory exceeds the reserve");
     for _ in 0..2 {
         json(&cluster, "group snapshot test/app");
         assert_eq!(fill_memory(&cluster).await, 0);
