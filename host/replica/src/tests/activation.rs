@@ -337,6 +337,30 @@ fn replay_of_entries_stored_in_snapshot_skips_commands_refused_while_frozen() {
 }
 
 #[test]
+fn migration_cannot_grow_a_full_memory_machine_beyond_its_reserve_from_level_18() {
+    for (covers_messages, name_bytes, value, fails) in [
+        (true, 2 << 20, 1, true),
+        (true, 2 << 20, 0, false),
+        (true, 10, 1, false),
+        (false, 2 << 20, 1, false),
+    ] {
+        let mut host = host(MachineKind::Memory, &[2]);
+        assert_eq!(host.set_limits(&[("fuel_per_command", 1 << 30), ("command_bytes_max", 4 << 20)]), None);
+        // The migration multiplies the first number by ten, and overwrites the second.
+        host.apply(&[&format!("add {} {value}", "x".repeat(name_bytes)), "add migrated-from 0"]);
+        host.append(EntryBody::Order { time_ms: 7, order: Order::Full { bytes: 0, covers_messages } });
+        let result = host.append(activate(100, digest(2)));
+        assert_eq!(
+            record(&result).failure.as_ref().map(|failure| failure.contains("quota")),
+            fails.then_some(true)
+        );
+        let applied = host.replica.applied().clone();
+        host.restart();
+        assert_eq!(*host.replica.applied(), applied);
+    }
+}
+
+#[test]
 fn migration_of_a_full_group_must_fit_into_the_reserve_from_level_18() {
     for (covers_messages, growth_bytes, fails) in
         [(true, 0, false), (true, 1 << 20, true), (false, 1 << 20, false)]

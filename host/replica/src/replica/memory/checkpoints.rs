@@ -16,6 +16,8 @@ use std::sync::Arc;
 /// The result of a checkpoint: the snapshot, or the plugin's failure.
 type SaveResult = Result<SnapshotInfo, CallFailure>;
 
+type UnfinishedSnapshot = (Box<dyn SnapshotWriter>, u64);
+
 impl MemoryMachine {
     /// Performs the entry's checkpoint step, if it has one, and stores the entry's final digest in `point`.
     /// `digest` must already cover the rest of the entry.
@@ -177,24 +179,23 @@ fn save_with_header(
     header: &SnapshotHeader,
 ) -> Result<SaveResult, ReplicaFault> {
     match save_unfinished(start, instance, header)? {
-        Ok(writer) => writer.finish().map(Ok).map_err(ReplicaFault::context("finishing a snapshot")),
+        Ok((writer, _)) => writer.finish().map(Ok).map_err(ReplicaFault::context("finishing a snapshot")),
         Err(failure) => Ok(Err(failure)),
     }
 }
 
 /// Saves an instance's state, and drops the instance. The snapshot stays invisible, even after a crash, until
-/// the returned writer is finished.
+/// the returned writer is finished. Also returns the size of the plugin's state.
 pub(super) fn save_unfinished(
     start: &ReplicaStart,
     instance: ApplyInstance,
     header: &SnapshotHeader,
-) -> Result<Result<Box<dyn SnapshotWriter>, CallFailure>, ReplicaFault> {
+) -> Result<Result<UnfinishedSnapshot, CallFailure>, ReplicaFault> {
     let new_writer = start.snapshots.begin(header);
     let writer = LentWriter::new(new_writer.map_err(ReplicaFault::context("beginning a snapshot"))?);
     let saved = instance.save(header.point.position(), writer.sink());
     if let Err(failure) = saved.map_err(ReplicaFault::context("saving a snapshot"))? {
         return Ok(Err(failure));
     }
-    let (writer, _) = writer.reclaim().map_err(ReplicaFault::context("saving a snapshot"))?;
-    Ok(Ok(writer))
+    writer.reclaim().map(Ok).map_err(ReplicaFault::context("saving a snapshot"))
 }

@@ -82,7 +82,7 @@ impl MemoryMachine {
         point: &AppliedPoint,
     ) -> Result<Result<SnapshotInfo, CallFailure>, ReplicaFault> {
         let mut writer = match save_unfinished(next, instance, &next.header(point.clone()))? {
-            Ok(writer) => writer,
+            Ok((writer, _)) => writer,
             Err(failure) => return Ok(Err(failure)),
         };
         let source = writer.read_back().map_err(ReplicaFault::context("reading a snapshot back"))?;
@@ -113,14 +113,29 @@ fn save_migrated(
 ) -> Result<Result<SnapshotInfo, CallFailure>, ReplicaFault> {
     // This intermediate snapshot's header names the old plugin, while the `AppliedPoint` in it names the new
     // one. After a crash, the mismatch marks the migration as incomplete.
-    if let Err(failure) = save(start, instance, point)? {
-        return Ok(Err(failure));
-    }
+    let (writer, bytes_before) = match save_unfinished(start, instance, &start.header(point.clone()))? {
+        Ok(saved) => saved,
+        Err(failure) => return Ok(Err(failure)),
+    };
+    writer.finish().map_err(ReplicaFault::context("finishing a snapshot"))?;
     let (_, source) = open_state(start, point.index)?;
     let mut instance = ApplyInstance::start(next, point.range.as_ref())?;
     let migrated = instance.migrate_memory(point.position(), from, source);
-    match migrated.map_err(ReplicaFault::context("migrating the state"))? {
-        Ok(()) => save(next, instance, point),
-        Err(failure) => Ok(Err(failure)),
+    if let Err(failure) = migrated.map_err(ReplicaFault::context("migrating the state"))? {
+        return Ok(Err(failure));
     }
+    let (writer, bytes) = match save_unfinished(next, instance, &next.header(point.clone()))? {
+        Ok(saved) => saved,
+        Err(failure) => return Ok(Err(failure)),
+    };
+    // This must precede finishing, because a restarting replica loads any snapshot that it finds.
+    if bytes > bytes_before && point.full.is_some_and(|full| full.is_outgrown_by(bytes)) {
+        let added = bytes - bytes_before;
+        let remedy = "delete data, or raise the quota";
+        let reason = format!(
+            "it adds {added} bytes, but the tenant has reached its storage or memory quota: {remedy}"
+        );
+        return Ok(Err(CallFailure::Refused(reason)));
+    }
+    writer.finish().map(Ok).map_err(ReplicaFault::context("finishing a snapshot"))
 }
