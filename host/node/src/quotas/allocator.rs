@@ -317,7 +317,7 @@ mod tests {
             by_second.push(admitted);
             let now = Duration::from_secs(1_000 + second + 1);
             for (node, meter) in &meters {
-                let rates = meter.take_usage(Duration::from_secs(1));
+                let rates = meter.take_usage(now, Duration::from_secs(1));
                 let uses = TenantUsage { rates, ..TenantUsage::default() };
                 allocator.record_report(now, &catalog, *node, [(acme(), uses)].into());
                 meter.set_rate_limits(max, allocator.shares(now, &catalog, *node, &acme()).local_shares);
@@ -330,6 +330,30 @@ mod tests {
             let upper_bound = if is_ramping_up { MAX * 3 } else { MAX * 11 / 10 };
             assert!((MAX * 9 / 10..=upper_bound).contains(admitted), "{second}: {by_second:?}");
         }
+    }
+
+    #[test]
+    fn nodes_that_receive_no_requests_repay_their_debts_at_one_common_rate() {
+        const MAX: u64 = 900;
+        let max = Rates { commands: None, fuel: Some(MAX) };
+        let catalog = cluster_with(Quotas { rates_max: max, ..Quotas::default() }).catalog;
+        let meters = [1, 2, 3].map(|node| (NodeId(node), Meter::default()));
+        for (_, meter) in &meters {
+            meter.set_rate_limits(max, max);
+            meter.record_usage(Traffic::Client, 1, 100 * MAX);
+        }
+        let mut allocator = QuotaAllocator::default();
+        for now in (1..5).map(Duration::from_secs) {
+            for (node, meter) in &meters {
+                let uses = TenantUsage {
+                    rates: meter.take_usage(now, Duration::from_secs(1)),
+                    ..TenantUsage::default()
+                };
+                allocator.record_report(now, &catalog, *node, [(acme(), uses)].into());
+                meter.set_rate_limits(max, allocator.shares(now, &catalog, *node, &acme()).local_shares);
+            }
+        }
+        assert_eq!(meters.map(|(_, meter)| meter.local_fuel_rate()), [Some(MAX / 3); 3]);
     }
 
     #[test]

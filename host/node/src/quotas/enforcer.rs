@@ -240,7 +240,7 @@ impl QuotaEnforcer {
             (now.saturating_sub(mem::replace(&mut self.reported_at, now)), UsageByTenant::new());
         for (name, tenant) in tenants {
             tenant.meter.pay_installment(now);
-            let rates = tenant.meter.take_usage(elapsed);
+            let rates = tenant.meter.take_usage(now, elapsed);
             let Some(record) = catalog.access().tenant(name) else { continue };
             self.tenants.entry(record.name.clone()).or_default().metered_bytes = tenant.meter.stored_bytes();
             let resources = PerNodeResources {

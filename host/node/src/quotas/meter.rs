@@ -224,11 +224,11 @@ impl Meter {
     }
 
     /// Returns and resets the usage since the last call, as per-second rates over `elapsed`.
-    pub fn take_usage(&self, elapsed: Duration) -> Rates<RateUsage> {
+    pub fn take_usage(&self, now: Duration, elapsed: Duration) -> Rates<RateUsage> {
         let applied = u128::from(self.applied_commands.swap(0, Relaxed));
         self.is_busy.store(applied * 1_000 > SAMPLED_COMMANDS_PER_SECOND_MIN * elapsed.as_millis(), Relaxed);
         let Rates { commands, fuel } = &self.buckets;
-        Rates { commands: commands.take_usage(elapsed), fuel: fuel.take_usage(elapsed) }
+        Rates { commands: commands.take_usage(now, elapsed), fuel: fuel.take_usage(now, elapsed) }
     }
 }
 
@@ -243,7 +243,7 @@ mod tests {
         let (meter, entry) = (Meter::default(), EntryBody::Timers { time_ms: 0 });
         let after = |entries| {
             (0..entries).for_each(|_| _ = meter.count_entry(&entry, false));
-            meter.take_usage(SECOND);
+            meter.take_usage(SECOND, SECOND);
             [true, false].map(|is_leader| meter.count_entry(&entry, is_leader))
         };
         assert_eq!([after(1_100), after(900)], [[Lookups::Sample; 2], [Lookups::Moderate; 2]]);
@@ -269,7 +269,7 @@ mod tests {
         let refused = meter.check_fuel(Traffic::Client, || SECOND).expect_err("the fuel rate is exhausted");
         let expected = RateExceeded { quota: "fuel_per_second", max: 900, retry_after: SECOND };
         assert_eq!(refused, expected);
-        let RateUsage { used, was_limited } = meter.take_usage(SECOND).fuel;
+        let RateUsage { used, was_limited } = meter.take_usage(SECOND, SECOND).fuel;
         assert_eq!((used, was_limited), (600, true));
     }
 

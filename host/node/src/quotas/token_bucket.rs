@@ -114,11 +114,16 @@ impl TokenBucket {
     }
 
     /// Returns and resets the usage since the last call, as a per-second rate over `elapsed`.
-    pub(super) fn take_usage(&self, elapsed: Duration) -> RateUsage {
+    pub(super) fn take_usage(&self, now: Duration, elapsed: Duration) -> RateUsage {
+        // Repaying a debt uses the rate too. Other nodes would otherwise be offered it a second time.
+        let is_in_debt = self.rate().is_some_and(|rate| {
+            self.refill(rate, now);
+            self.balance.load(Relaxed) < 0
+        });
         let used = u128::from(self.used.swap(0, Relaxed)) * 1_000 / elapsed.as_millis().max(1);
         RateUsage {
             used: u64::try_from(used).unwrap_or(u64::MAX),
-            was_limited: self.was_limited.swap(false, Relaxed),
+            was_limited: self.was_limited.swap(false, Relaxed) || is_in_debt,
         }
     }
 
@@ -235,7 +240,10 @@ mod tests {
         bucket.record_usage(9);
         bucket.charge(Traffic::Client, u64::MAX);
         assert_eq!(bucket.check(Traffic::Client, || panic!("the clock must not be read")), Ok(()));
-        assert_eq!(bucket.take_usage(Duration::from_secs(3)), RateUsage { used: 3, was_limited: false });
+        assert_eq!(
+            bucket.take_usage(Duration::ZERO, Duration::from_secs(3)),
+            RateUsage { used: 3, was_limited: false }
+        );
         bucket.set_rate(Some(5));
         assert_eq!(
             bucket.check(Traffic::Client, at(0)),

@@ -127,7 +127,7 @@ fn tenant_pays_for_a_costly_user_in_installments_that_leave_room_for_others() {
         assert_eq!(limiter.admit_query(|| START + Duration::from_secs(seconds)), Ok(()));
         meter.pay_installment(START + Duration::from_secs(seconds));
     }
-    assert_eq!(meter.take_usage(Duration::from_secs(1)).fuel.used, call.fuel);
+    assert_eq!(meter.take_usage(Duration::ZERO, Duration::from_secs(1)).fuel.used, call.fuel);
     let crowd =
         (400..460).filter_map(|seconds| query(&seconds.to_string(), START + Duration::from_secs(seconds)));
     assert_eq!(crowd.count(), 7, "further users gain nothing");
