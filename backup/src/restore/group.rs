@@ -307,7 +307,8 @@ impl Restorer {
         if can_send && !is_copy {
             self.announce_repeated_calls(plan);
         }
-        warnings.extend(messages::warnings(plan, point, &summary.tables.messages, can_send));
+        let owns_keys = summary.range.as_ref().is_none_or(|range| !range.bounds.is_empty());
+        warnings.extend(messages::warnings(plan, point, &summary.tables.messages, can_send, owns_keys));
         let tenants = [plan.name.tenant(), tenant_prefix(&plugin)];
         let previous_plugins = rollback_targets(&record.previous, tenants, &plugins.published);
         if let Some((last, _)) = record.previous.last().filter(|_| previous_plugins.is_empty() && !is_copy) {

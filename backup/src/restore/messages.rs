@@ -41,6 +41,7 @@ pub(super) fn warnings(
     point: &RestorePoint,
     source: &Messages,
     can_send: bool,
+    owns_keys: bool,
 ) -> Vec<String> {
     let (name, mut warnings) = (&plan.name, Vec::new());
     if source.is_used() && !point.history.uses_messages {
@@ -94,7 +95,9 @@ pub(super) fn warnings(
         );
     }
     warnings.extend(can_send.then(|| repeated_calls_warning(plan, point)));
-    if (can_send || !source.outbox.is_empty()) && inherited(plan, point, source).outbox.is_held() {
+    // A release does not reach a range that a merge has emptied, so its hold means nothing.
+    if owns_keys && (can_send || !source.outbox.is_empty()) && inherited(plan, point, source).outbox.is_held()
+    {
         warnings.push(format!(
             "the outbox is held; to let the group send, run `quorate group outbox {name} --release`"
         ));

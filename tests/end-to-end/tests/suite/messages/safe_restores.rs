@@ -37,6 +37,23 @@ async fn replacement_keeps_the_hold() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_reports_no_hold_that_was_released_after_a_merge() {
+    let cluster = cluster(1).await;
+    let archive = archive(&cluster, "archive");
+    create_bank(&cluster, "from", "--ordered --split-at m --fixed");
+    // Retained events keep the emptied range in the backup.
+    json(&cluster, "group keep-events test/from --for 1h");
+    submit(&cluster, "from", "open a 10").await;
+    submit(&cluster, "from", "open z 10").await;
+    for line in ["outbox test/from --hold", "merge test/from --at m", "outbox test/from --release"] {
+        json(&cluster, &format!("group {line}"));
+    }
+    json(&cluster, &format!("backup create {archive} --tenant test"));
+    let report = json(&cluster, &format!("backup restore {archive} --tenant test --replace"));
+    assert!(!report.to_string().contains("is held"), "{report}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replacement_of_an_unavailable_sender_warns_about_its_hold() {
     let mut cluster = cluster(3).await;
     let archive = archive(&cluster, "archive");
