@@ -301,6 +301,8 @@ pub struct NodeView {
     pub is_drain_requested: bool,
     /// The node's effective labels.
     pub labels: Labels,
+    /// Whether a recovery of the catalog has excluded the node for good.
+    pub is_excluded: bool,
     /// Why the node is not participating in the cluster, as far as this node knows.
     pub failure: Option<RequestError>,
     /// Problems that need an operator's attention, such as a wrong wall clock.

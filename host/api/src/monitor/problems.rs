@@ -58,7 +58,11 @@ fn node_problems(
     with_details: bool,
 ) -> Vec<Problem> {
     let mut problems = Vec::new();
-    if let Some(failure) = node.failure.as_ref().filter(|_| with_details) {
+    if node.is_excluded && with_details {
+        return Vec::from_iter(
+            Condition::NodeExcluded { node: node.id, is_reachable: node.reachable }.problem(),
+        );
+    } else if let Some(failure) = node.failure.as_ref().filter(|_| with_details) {
         let (message, remedy) = (&failure.to_string(), &failure.remedy());
         problems.extend(Condition::NodeFailed { node: node.id, message, remedy }.problem());
     } else if !node.reachable {

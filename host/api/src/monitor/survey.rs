@@ -29,7 +29,8 @@ impl Survey {
     }
 
     pub(super) fn observations(&self) -> Observations {
-        let down = self.nodes.iter().filter(|node| !node.reachable || node.failure.is_some());
+        let down =
+            self.nodes.iter().filter(|node| !node.reachable || node.is_excluded || node.failure.is_some());
         let reports = self
             .reports
             .iter()

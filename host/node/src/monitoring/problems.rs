@@ -15,6 +15,11 @@ pub enum Condition<'a> {
     /// This node is out of contact with a quorum of the catalog.
     NoQuorum(NodeId),
     NodeUnreachable(NodeId),
+    /// A recovery of the catalog has excluded this node.
+    NodeExcluded {
+        node: NodeId,
+        is_reachable: bool,
+    },
     NodeFailed {
         node: NodeId,
         message: &'a str,
@@ -134,6 +139,9 @@ impl Condition<'_> {
                     Problem::new("node_unreachable", format!("Node {node} is unreachable."), remedy),
                 )
             }
+            Self::NodeExcluded { node, is_reachable } => {
+                on_node(node, true, excluded_node(node, is_reachable))
+            }
             Self::NodeFailed { node, message, remedy } => on_node(
                 node,
                 true,
@@ -171,6 +179,19 @@ impl Condition<'_> {
             Self::NacosGatewayMissing(name) => missing_gateway(name),
         })
     }
+}
+
+fn excluded_node(node: NodeId, is_reachable: bool) -> Problem {
+    let (kind, stop) = if is_reachable { ("node_failed", "Stop it. ") } else { ("node_unreachable", "") };
+    let remedy = format!(
+        "{stop}Run `quorate node drain {node}` and `quorate node remove {node}`, and add a node with an empty data \
+         directory and a new ID."
+    );
+    Problem::new(
+        kind,
+        format!("Node {node} was excluded when the catalog was recovered, and cannot rejoin."),
+        remedy,
+    )
 }
 
 fn quota_problem(

@@ -23,7 +23,14 @@ pub fn creation_facts(
     let replicas = catalog.replicas_by_node();
     let first_choices = catalog.initial_leaders_by_node();
     let candidate = |node: &Node| {
-        let health = if reachable.contains(&node.id) { NodeHealth::Live } else { NodeHealth::Silent };
+        // A node that a recovery has excluded from the catalog would never learn of its replicas.
+        let health = if catalog.catalog_members().lost.contains(&node.id) {
+            NodeHealth::Dead
+        } else if reachable.contains(&node.id) {
+            NodeHealth::Live
+        } else {
+            NodeHealth::Silent
+        };
         Candidate {
             node: NodeFacts {
                 disk: full.contains(&node.id).then_some(FULL_DISK),

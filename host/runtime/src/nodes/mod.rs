@@ -153,6 +153,7 @@ impl Nodes {
             status: node.status,
             is_drain_requested: node.drain.is_some(),
             labels: node.labels(),
+            is_excluded: state.catalog_members().lost.contains(&node.id),
             failure: if node.id == self.cluster.node() {
                 local_failure.clone()
             } else {
@@ -173,6 +174,7 @@ impl Nodes {
                 status: quorate_catalog::NodeStatus::Active,
                 is_drain_requested: false,
                 labels: self.config.labels.clone(),
+                is_excluded: false,
                 failure: local_failure,
                 alarms: self.alarms_of(self.cluster.node()),
                 is_clock_wrong: false,

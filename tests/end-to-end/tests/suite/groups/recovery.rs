@@ -65,6 +65,21 @@ async fn sole_survivor_recovers_and_former_members_are_fenced() {
         if output.code == 0 { Err(format!("{output:?}")) } else { Ok(()) }
     })
     .await;
+
+    let run = |line: &str| quorate(cluster.node(1).address(), &line.split(' ').collect::<Vec<_>>(), "");
+    let excluded = |node| format!("Node {node} was excluded when the catalog was recovered");
+    let problems = run("cluster problems").stdout;
+    assert!(problems.contains(&excluded(2)) && !problems.contains("failed replica"), "{problems}");
+    let created = run("group create test/stranded --plugin test/counter@1 --replicas 3");
+    assert!(created.stderr.contains("NOT_ENOUGH_NODES"), "{created:?}");
+    cluster.node_mut(2).kill();
+    let run = |line: &str| quorate(cluster.node(1).address(), &line.split(' ').collect::<Vec<_>>(), "");
+    for line in ["node drain 2", "node remove 2"] {
+        let output = run(line);
+        assert_eq!(output.code, 0, "{output:?}");
+    }
+    let problems = run("cluster problems").stdout;
+    assert!(!problems.contains(&excluded(2)) && problems.contains(&excluded(3)), "{problems}");
 }
 
 /// Waits until the replicas on nodes 3 and 4 have the same applied index and digest.
