@@ -90,7 +90,7 @@ pub(crate) struct LentReader(SharedSource);
 type SharedSource = Arc<Mutex<Option<ReaderState>>>;
 
 /// The bytes that a [`LentReader`] has offered to an instance.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub(crate) struct LentBytes {
     pub(crate) total: u64,
     pub(crate) were_all_read: bool,

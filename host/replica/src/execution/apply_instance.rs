@@ -132,14 +132,14 @@ pub(crate) struct ApplyInstance {
     log_sink: Arc<dyn LogSink>,
     /// The position of the last call, or of the state that was loaded.
     last_position: Position,
-    loaded: LentBytes,
+    loaded: Option<LentBytes>,
 }
 
 impl ApplyInstance {
     /// Starts a fresh instance.
     pub(crate) fn start(start: &ReplicaStart, range: Option<&Arc<RangeState>>) -> Result<Self, ReplicaFault> {
         let (instance, log_sink) = (start.start_instance(range)?, start.log_sink.clone());
-        Ok(Self { instance, log_sink, last_position: Position::default(), loaded: LentBytes::default() })
+        Ok(Self { instance, log_sink, last_position: Position::default(), loaded: None })
     }
 
     /// See [`Instance::memory_bytes`].
@@ -158,13 +158,13 @@ impl ApplyInstance {
         let loaded = self.instance.load(at, reader.source());
         self.write_logs(at);
         if matches!(loaded, Ok(Ok(()))) {
-            self.loaded = reader.finish()?;
+            self.loaded = Some(reader.finish()?);
         }
         loaded
     }
 
-    /// Describes the saved state that [`load`](Self::load) has loaded. It counts as empty once a slice has left.
-    pub(crate) fn loaded(&self) -> LentBytes {
+    /// Describes the saved state that [`load`](Self::load) has loaded, unless a slice has left since.
+    pub(crate) fn loaded(&self) -> Option<LentBytes> {
         self.loaded
     }
 
@@ -288,7 +288,7 @@ impl LogCalls for ApplyInstance {
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
         self.advance_to(position)?;
-        self.loaded.total = 0;
+        self.loaded = None;
         self.instance.release(position, floor, bytes, sink, store)
     }
 

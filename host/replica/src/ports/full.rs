@@ -45,38 +45,36 @@ pub struct QuotaFull {
     pub covers_messages: bool,
     /// The size of a memory machine's saved state when the tenant reached its quota, as the leader estimated it.
     pub saved_bytes: u64,
-    /// Set while a memory machine's checkpoint exceeds `saved_bytes` by the reserve.
+    /// Set by a memory machine's first call after a checkpoint that exceeds `saved_bytes` by the reserve, and cleared by
+    /// the first after one that does not.
     pub outgrown: Option<Outgrown>,
 }
 
 /// The size of a memory machine's saved state, while the host measures it after each call. Like a store machine, it
 /// has a reserve for timers and small updates, through which it may free space.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Outgrown {
-    /// The size before the first measured call.
-    pub first_bytes: u64,
-    /// The size after the last call that was kept.
-    pub latest_bytes: u64,
+    /// The sum of the measured calls' growth, in bytes.
+    pub growth_bytes: i64,
+    /// The size after the last call that was kept. `None` if it is not measured yet, or the plugin cannot save it.
+    pub latest_bytes: Option<u64>,
 }
 
 impl Outgrown {
-    pub(crate) fn new(bytes: u64) -> Self {
-        Self { first_bytes: bytes, latest_bytes: bytes }
-    }
-
-    fn growth_bytes(self) -> u64 {
-        self.latest_bytes.saturating_sub(self.first_bytes)
-    }
-
     /// Returns whether to keep a call that leaves a state of `bytes`, and if so accounts for it. Small updates leave
-    /// half of the reserve to the timers. `None` stands for a state that cannot be saved, which uses up the reserve.
+    /// half of the reserve to the timers.
+    ///
+    /// A state that cannot be saved gets no checkpoint, so its linear memory bounds it, and it may shrink step by step.
     pub(crate) fn admit(&mut self, bytes: Option<u64>, uses_reserve: bool) -> bool {
-        let has_reserve = self.growth_bytes() < RESERVE_BYTES_MIN.unsigned_abs() / 2;
-        let growth_max = if has_reserve { GROWTH_PER_PAIR_MAX.unsigned_abs() } else { 0 };
+        let growth = bytes.zip(self.latest_bytes).map(|(now, before)| now.wrapping_sub(before).cast_signed());
+        let growth_max = if self.growth_bytes < RESERVE_BYTES_MIN / 2 { GROWTH_PER_PAIR_MAX } else { 0 };
         let is_admitted =
-            uses_reserve || bytes.is_some_and(|bytes| bytes.saturating_sub(self.latest_bytes) <= growth_max);
+            uses_reserve || self.latest_bytes.is_none() || growth.is_some_and(|growth| growth <= growth_max);
         if is_admitted {
-            self.latest_bytes = bytes.unwrap_or(u64::MAX);
+            *self = Self {
+                growth_bytes: self.growth_bytes.saturating_add(growth.unwrap_or(0)),
+                latest_bytes: bytes,
+            };
         }
         is_admitted
     }
@@ -112,7 +110,8 @@ impl QuotaFull {
 
     /// Returns the state of a memory machine whose size is taken again at its next call.
     pub(crate) fn unmeasured(self) -> Self {
-        Self { bytes: 0, growth_bytes: 0, outgrown: None, ..self }
+        let outgrown = self.outgrown.map(|outgrown| Outgrown { latest_bytes: None, ..outgrown });
+        Self { bytes: 0, growth_bytes: 0, outgrown, ..self }
     }
 
     /// Returns the state of a memory machine after a slice has moved, which is neither growth nor free space.
@@ -125,10 +124,9 @@ impl QuotaFull {
 
     /// Whether the group has used less than `1 / divisor` of its reserve.
     fn has_reserve(&self, divisor: i64) -> bool {
-        match self.outgrown {
-            Some(outgrown) => outgrown.growth_bytes() < (RESERVE_BYTES_MIN / divisor).unsigned_abs(),
-            None => self.growth_bytes < self.reserve_bytes() / divisor,
-        }
+        let Outgrown { growth_bytes, latest_bytes } = self.outgrown.unwrap_or_default();
+        growth_bytes < RESERVE_BYTES_MIN / divisor
+            && (latest_bytes.is_some() || self.growth_bytes < self.reserve_bytes() / divisor)
     }
 
     fn reserve_bytes(&self) -> i64 {
@@ -212,6 +210,11 @@ impl QuotaFull {
         self.covers_messages && Self::exceeds_reserve(checkpoint_bytes, self.saved_bytes)
     }
 
+    /// Whether a migration may change a memory machine's saved state from `before` to `after` bytes.
+    pub(crate) fn admits_memory_migration(&self, before: u64, after: u64) -> bool {
+        after.saturating_sub(before) <= UPGRADE_BYTES_MAX.unsigned_abs() || !self.is_outgrown_by(after)
+    }
+
     /// Returns whether to keep a call that changed a memory machine's linear memory from `before` to `after`
     /// bytes.
     ///
@@ -265,14 +268,22 @@ mod tests {
 
     #[test]
     fn outgrown_machine_leaves_half_of_its_reserve_to_timers() {
-        let mut outgrown = Outgrown::new(100);
-        let is_exhausted =
-            |outgrown| QuotaFull { outgrown: Some(outgrown), ..QuotaFull::new(0) }.is_exhausted();
+        let mut outgrown = Outgrown { growth_bytes: 0, latest_bytes: Some(100) };
+        let full = |outgrown| QuotaFull { outgrown: Some(outgrown), ..QuotaFull::new(0) };
         assert!(!outgrown.admit(Some(165), false) && !outgrown.admit(None, false));
-        while outgrown.admit(Some(outgrown.latest_bytes + 64), false) {}
-        assert_eq!((outgrown.growth_bytes(), is_exhausted(outgrown)), (512 << 10, false));
-        assert!(outgrown.admit(Some(100 + (1 << 20)), true) && is_exhausted(outgrown));
-        assert!(outgrown.admit(Some(99 + (1 << 20)), false) && !is_exhausted(outgrown));
+        while outgrown.admit(outgrown.latest_bytes.map(|bytes| bytes + 64), false) {}
+        assert_eq!((outgrown.growth_bytes, full(outgrown).is_exhausted()), (512 << 10, false));
+        assert!(outgrown.admit(Some(100 + (1 << 20)), true) && full(outgrown).is_exhausted());
+        assert!(full(outgrown).unmeasured().is_exhausted(), "an upgrade does not renew the reserve");
+        assert!(outgrown.admit(Some(99 + (1 << 20)), false) && !full(outgrown).is_exhausted());
+    }
+
+    #[test]
+    fn state_that_cannot_be_saved_is_bounded_by_its_memory() {
+        let mut outgrown = Outgrown { growth_bytes: 0, latest_bytes: Some(100) };
+        assert!(outgrown.admit(None, true) && outgrown.admit(None, false));
+        let full = |growth_bytes| QuotaFull { growth_bytes, outgrown: Some(outgrown), ..QuotaFull::new(0) };
+        assert_eq!([0, RESERVE_BYTES_MIN].map(|growth| full(growth).is_exhausted()), [false, true]);
     }
 
     #[test]

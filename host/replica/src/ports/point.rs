@@ -162,8 +162,8 @@ impl AppliedPoint {
                 grown: full.growth_bytes,
                 covers_messages: full.covers_messages,
                 saved_bytes: full.saved_bytes,
-                outgrown: full.outgrown.map(|Outgrown { first_bytes, latest_bytes }| StoredOutgrown {
-                    first_bytes,
+                outgrown: full.outgrown.map(|Outgrown { growth_bytes, latest_bytes }| StoredOutgrown {
+                    growth_bytes,
                     latest_bytes,
                 }),
             }),
@@ -234,8 +234,8 @@ impl AppliedPoint {
                 growth_bytes: full.grown,
                 covers_messages: full.covers_messages,
                 saved_bytes: full.saved_bytes,
-                outgrown: full.outgrown.map(|StoredOutgrown { first_bytes, latest_bytes }| Outgrown {
-                    first_bytes,
+                outgrown: full.outgrown.map(|StoredOutgrown { growth_bytes, latest_bytes }| Outgrown {
+                    growth_bytes,
                     latest_bytes,
                 }),
             }),
@@ -315,10 +315,10 @@ struct StoredFull {
 
 #[derive(Clone, PartialEq, Message)]
 struct StoredOutgrown {
-    #[prost(uint64, tag = "1")]
-    first_bytes: u64,
-    #[prost(uint64, tag = "2")]
-    latest_bytes: u64,
+    #[prost(sint64, tag = "1")]
+    growth_bytes: i64,
+    #[prost(uint64, optional, tag = "2")]
+    latest_bytes: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -434,7 +434,7 @@ mod tests {
                 growth_bytes: -1,
                 covers_messages: true,
                 saved_bytes: 5,
-                outgrown: Some(Outgrown { first_bytes: 6, latest_bytes: 7 }),
+                outgrown: Some(Outgrown { growth_bytes: -6, latest_bytes: Some(7) }),
             }),
             attested: Some(Attested { index: 5, digest: StateDigest([8; 32]) }),
             tables: Sessions::empty(8).into(),

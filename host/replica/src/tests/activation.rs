@@ -338,16 +338,17 @@ fn replay_of_entries_stored_in_snapshot_skips_commands_refused_while_frozen() {
 
 #[test]
 fn migration_cannot_grow_a_full_memory_machine_beyond_its_reserve_from_level_18() {
-    for (covers_messages, name_bytes, value, fails) in [
-        (true, 2 << 20, 1, true),
-        (true, 2 << 20, 0, false),
-        (true, 10, 1, false),
-        (false, 2 << 20, 1, false),
+    for (covers_messages, name_bytes, numbers, fails) in [
+        (true, 2 << 20, 5_000, true),
+        (true, 2 << 20, 1, false),
+        (true, 10, 5_000, false),
+        (false, 2 << 20, 5_000, false),
     ] {
         let mut host = host(MachineKind::Memory, &[2]);
         assert_eq!(host.set_limits(&[("fuel_per_command", 1 << 30), ("command_bytes_max", 4 << 20)]), None);
-        // The migration multiplies the first number by ten, and overwrites the second.
-        host.apply(&[&format!("add {} {value}", "x".repeat(name_bytes)), "add migrated-from 0"]);
+        host.apply_one(&format!("add {} 1", "x".repeat(name_bytes)));
+        // The migration appends a digit to each number.
+        (0..numbers).for_each(|number| _ = host.apply_one(&format!("add {number} 1")));
         host.append(EntryBody::Order { time_ms: 7, order: Order::Full { bytes: 0, covers_messages } });
         let result = host.append(activate(100, digest(2)));
         assert_eq!(

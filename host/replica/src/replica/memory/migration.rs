@@ -92,7 +92,7 @@ impl MemoryMachine {
         if let Err(failure) = loaded {
             return Ok(Err(failure));
         }
-        if !instance.loaded().were_all_read {
+        if !instance.loaded().is_some_and(|loaded| loaded.were_all_read) {
             let reason = "it did not read the state to its end, and what it leaves would be lost: read what the version before \
                        writes, or give the state another version and migrate it";
             return Ok(Err(CallFailure::Refused(reason.to_owned())));
@@ -129,7 +129,7 @@ fn save_migrated(
         Err(failure) => return Ok(Err(failure)),
     };
     // This must precede finishing, because a restarting replica loads any snapshot that it finds.
-    if bytes > bytes_before && point.full.is_some_and(|full| full.is_outgrown_by(bytes)) {
+    if point.full.is_some_and(|full| !full.admits_memory_migration(bytes_before, bytes)) {
         let added = bytes - bytes_before;
         let remedy = "delete data, or raise the quota";
         let reason = format!(

@@ -1,7 +1,7 @@
 //! Applies the rules of a [full group](crate::ports::QuotaFull) to the calls of a memory machine.
 
 use super::MemoryEntry;
-use crate::{ReplicaFault, execution::Task, ports::Outgrown};
+use crate::{ReplicaFault, execution::Task};
 use quorate_types::Position;
 
 impl MemoryEntry<'_> {
@@ -9,12 +9,12 @@ impl MemoryEntry<'_> {
     pub(super) fn check_checkpoint_size(&mut self, position: Position) -> Result<(), ReplicaFault> {
         let Some(mut full) = self.full else { return Ok(()) };
         let instance = self.machine.instance_before(self.start, position, Some(self.entry), self.growth)?;
-        let checkpoint_bytes = instance.loaded().total;
-        if !full.is_outgrown_by(checkpoint_bytes) {
-            full.outgrown = None;
-        } else if full.outgrown.is_none() {
-            // The state may have grown while a background checkpoint was taken.
-            full.outgrown = Some(Outgrown::new(self.measure(position)?.unwrap_or(checkpoint_bytes)));
+        if let Some(checkpoint) = instance.loaded() {
+            full.outgrown = full.is_outgrown_by(checkpoint.total).then(|| full.outgrown.unwrap_or_default());
+        }
+        if let Some(outgrown) = full.outgrown.as_mut().filter(|outgrown| outgrown.latest_bytes.is_none()) {
+            // The checkpoint's size will not do, because the state may have grown while it was taken in the background.
+            outgrown.latest_bytes = self.measure(position)?;
         }
         self.full = Some(full);
         Ok(())
