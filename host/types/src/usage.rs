@@ -28,7 +28,7 @@ pub struct PerNodeResources<T> {
 pub struct RateUsage {
     /// The usage per second.
     pub used: u64,
-    /// Whether the rate limit has refused any request since the previous report, or a debt is being repaid.
+    /// Whether the rate limit has refused any request since the previous report, or a large debt is being repaid.
     pub was_limited: bool,
 }
 

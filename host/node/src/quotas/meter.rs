@@ -228,7 +228,16 @@ impl Meter {
         let applied = u128::from(self.applied_commands.swap(0, Relaxed));
         self.is_busy.store(applied * 1_000 > SAMPLED_COMMANDS_PER_SECOND_MIN * elapsed.as_millis(), Relaxed);
         let Rates { commands, fuel } = &self.buckets;
-        Rates { commands: commands.take_usage(now, elapsed), fuel: fuel.take_usage(now, elapsed) }
+        let usage = |bucket: &TokenBucket, max: &AtomicU64| {
+            let usage = bucket.take_usage(elapsed);
+            // Repaying a debt uses the rate too, and other nodes must not be offered it again. The debt of less than a
+            // second shows as usage, and would only waste a larger share.
+            RateUsage { was_limited: usage.was_limited || bucket.debt(now) > max.load(Relaxed), ..usage }
+        };
+        Rates {
+            commands: usage(commands, &self.cluster_limits.commands),
+            fuel: usage(fuel, &self.cluster_limits.fuel),
+        }
     }
 }
 
@@ -271,6 +280,7 @@ mod tests {
         assert_eq!(refused, expected);
         let RateUsage { used, was_limited } = meter.take_usage(SECOND, SECOND).fuel;
         assert_eq!((used, was_limited), (600, true));
+        assert!(!meter.take_usage(SECOND, SECOND).fuel.was_limited, "a small debt claims no larger share");
     }
 
     #[test]

@@ -81,6 +81,13 @@ impl TokenBucket {
         u64::try_from(self.balance.load(Relaxed) / UNITS_PER_TOKEN).unwrap_or(0)
     }
 
+    /// Returns the tokens that have been used in advance.
+    pub(super) fn debt(&self, now: Duration) -> u64 {
+        let Some(rate) = self.rate() else { return 0 };
+        self.refill(rate, now);
+        (self.balance.load(Relaxed) / UNITS_PER_TOKEN).min(0).unsigned_abs()
+    }
+
     /// Checks whether a request may be admitted now. `now` is called only if there is a limit.
     ///
     /// # Errors
@@ -114,16 +121,11 @@ impl TokenBucket {
     }
 
     /// Returns and resets the usage since the last call, as a per-second rate over `elapsed`.
-    pub(super) fn take_usage(&self, now: Duration, elapsed: Duration) -> RateUsage {
-        // Repaying a debt uses the rate too. Other nodes would otherwise be offered it a second time.
-        let is_in_debt = self.rate().is_some_and(|rate| {
-            self.refill(rate, now);
-            self.balance.load(Relaxed) < 0
-        });
+    pub(super) fn take_usage(&self, elapsed: Duration) -> RateUsage {
         let used = u128::from(self.used.swap(0, Relaxed)) * 1_000 / elapsed.as_millis().max(1);
         RateUsage {
             used: u64::try_from(used).unwrap_or(u64::MAX),
-            was_limited: self.was_limited.swap(false, Relaxed) || is_in_debt,
+            was_limited: self.was_limited.swap(false, Relaxed),
         }
     }
 
@@ -240,10 +242,7 @@ mod tests {
         bucket.record_usage(9);
         bucket.charge(Traffic::Client, u64::MAX);
         assert_eq!(bucket.check(Traffic::Client, || panic!("the clock must not be read")), Ok(()));
-        assert_eq!(
-            bucket.take_usage(Duration::ZERO, Duration::from_secs(3)),
-            RateUsage { used: 3, was_limited: false }
-        );
+        assert_eq!(bucket.take_usage(Duration::from_secs(3)), RateUsage { used: 3, was_limited: false });
         bucket.set_rate(Some(5));
         assert_eq!(
             bucket.check(Traffic::Client, at(0)),
