@@ -40,11 +40,13 @@ async fn replacement_keeps_the_hold() {
 async fn restore_reports_no_hold_that_was_released_after_a_merge() {
     let cluster = cluster(1).await;
     let archive = archive(&cluster, "archive");
-    create_bank(&cluster, "from", "--ordered --split-at m --fixed");
-    // Retained events keep the emptied range in the backup.
+    cluster.upload("probe-rust").await;
+    json(&cluster, "group create test/from --plugin test/probe-rust@1 --ordered --split-at m --fixed");
+    // The emptied range is restored only if it retains events.
     json(&cluster, "group keep-events test/from --for 1h");
-    submit(&cluster, "from", "open a 10").await;
-    submit(&cluster, "from", "open z 10").await;
+    for name in ["a", "z"] {
+        json(&cluster, &format!("call test/from add name={name} amount=1"));
+    }
     for line in ["outbox test/from --hold", "merge test/from --at m", "outbox test/from --release"] {
         json(&cluster, &format!("group {line}"));
     }
