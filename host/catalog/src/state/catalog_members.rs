@@ -4,7 +4,7 @@
 //! the Raft configuration to match.
 
 use super::{CatalogState, apply::ChangeResult, members::invalid_membership};
-use crate::{CatalogMembers, CatalogReply, limits::GROUP_REPLICAS_MAX};
+use crate::{CatalogError, CatalogMembers, CatalogReply, limits::GROUP_REPLICAS_MAX};
 use quorate_types::{Member, MemberRole, NodeId, ReplicaId};
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -31,11 +31,7 @@ impl CatalogState {
         }
         for id in &desired {
             self.require_node(*id)?;
-            if self.catalog_members.lost.contains(id) {
-                return Err(invalid_membership(format!(
-                    "node {id} was lost when the catalog was recovered, and cannot come back"
-                )));
-            }
+            self.require_not_lost(*id)?;
         }
         if desired == self.catalog_members.voters {
             return Ok((CatalogReply::CatalogMembers(self.catalog_members.as_ref().clone()), None));
@@ -46,6 +42,15 @@ impl CatalogState {
         let nodes: Vec<String> = members.voters.iter().map(NodeId::to_string).collect();
         let audit_text = format!("the catalog is to have voters on {}", nodes.join(", "));
         Ok((CatalogReply::CatalogMembers(self.catalog_members.as_ref().clone()), Some(audit_text)))
+    }
+
+    pub(super) fn require_not_lost(&self, id: NodeId) -> Result<(), CatalogError> {
+        if self.catalog_members.lost.contains(&id) {
+            return Err(invalid_membership(format!(
+                "node {id} was lost when the catalog was recovered, and cannot come back"
+            )));
+        }
+        Ok(())
     }
 
     /// Makes the survivors of a recovery from quorum loss the catalog's only voters, and marks all other

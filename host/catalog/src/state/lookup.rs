@@ -3,7 +3,7 @@
 
 use super::CatalogState;
 use crate::{CatalogError, Group, Node, NodeStatus, PublishedPlugin};
-use quorate_types::{GroupId, GroupName, NodeId, PluginReference};
+use quorate_types::{GroupId, GroupName, Level, NodeId, PluginReference};
 
 impl CatalogState {
     pub(super) fn require_node(&self, id: NodeId) -> Result<&Node, CatalogError> {
@@ -15,6 +15,9 @@ impl CatalogState {
         let node = self.require_node(id)?;
         if node.status == NodeStatus::Draining {
             return Err(CatalogError::NodeDraining { node: id });
+        }
+        if self.level() >= Level::RELEASE_0_5 {
+            self.require_not_lost(id)?;
         }
         Ok(node)
     }

@@ -26,7 +26,9 @@ impl History {
                 down: state
                     .nodes()
                     .map(|node| node.id)
-                    .filter(|id| !contacts.reachable.contains(id))
+                    .filter(|id| {
+                        !contacts.reachable.contains(id) || state.catalog_members().lost.contains(id)
+                    })
                     .collect(),
             },
             applied_time_ms: &|host, group| if host == node { monitor.applied_time_ms(group) } else { 0 },

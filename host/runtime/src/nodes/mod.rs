@@ -191,6 +191,9 @@ impl Nodes {
     /// Returns the alarms of `node`, as far as this node knows them.
     fn alarms_of(&self, node: NodeId) -> Vec<String> {
         let mut alarms = self.cluster.alarms_of(node);
+        if self.cluster.catalog_state().catalog_members().lost.contains(&node) {
+            alarms.push("a recovery of the catalog has excluded it: remove it".to_owned());
+        }
         if node != self.cluster.node() {
             return alarms;
         }

@@ -70,8 +70,11 @@ async fn sole_survivor_recovers_and_former_members_are_fenced() {
     let excluded = |node| format!("Node {node} was excluded when the catalog was recovered");
     let problems = run("cluster problems").stdout;
     assert!(problems.contains(&excluded(2)) && !problems.contains("failed replica"), "{problems}");
+    assert!(run("node list").stdout.contains("node 2: a recovery of the catalog has excluded it"));
     let created = run("group create test/stranded --plugin test/counter@1 --replicas 3");
     assert!(created.stderr.contains("NOT_ENOUGH_NODES"), "{created:?}");
+    let added = run("group members add test/count --node 2");
+    assert!(added.stderr.contains("node 2 was excluded"), "{added:?}");
     cluster.node_mut(2).kill();
     let run = |line: &str| quorate(cluster.node(1).address(), &line.split(' ').collect::<Vec<_>>(), "");
     for line in ["node drain 2", "node remove 2"] {
