@@ -163,7 +163,7 @@ impl ApplyInstance {
         loaded
     }
 
-    /// Describes the saved state that [`load`](Self::load) has loaded, unless a slice has left since.
+    /// Describes the saved state that [`load`](Self::load) has loaded, unless a slice has moved since.
     pub(crate) fn loaded(&self) -> Option<LentBytes> {
         self.loaded
     }
@@ -299,6 +299,7 @@ impl LogCalls for ApplyInstance {
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
         self.advance_to(position)?;
+        self.loaded = None;
         self.instance.adopt(position, source, store)
     }
 }

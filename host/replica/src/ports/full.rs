@@ -54,27 +54,37 @@ pub struct QuotaFull {
 /// has a reserve for timers and small updates, through which it may free space.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Outgrown {
-    /// The sum of the measured calls' growth, in bytes.
+    /// The growth since the first measurement, in bytes.
     pub growth_bytes: i64,
-    /// The size after the last call that was kept. `None` if it is not measured yet, or the plugin cannot save it.
+    /// The size at the last successful measurement.
     pub latest_bytes: Option<u64>,
+    /// Whether that size still holds. It does not after an upgrade or a resharding, or if the plugin fails to save.
+    pub is_current: bool,
 }
 
 impl Outgrown {
+    /// Records a measurement, which is `None` if the plugin has failed to save its state.
+    pub(crate) fn record(&mut self, bytes: Option<u64>) {
+        self.growth_bytes = self.growth_bytes.saturating_add(self.growth_to(bytes).unwrap_or(0));
+        (self.latest_bytes, self.is_current) = (bytes.or(self.latest_bytes), bytes.is_some());
+    }
+
+    fn growth_to(&self, bytes: Option<u64>) -> Option<i64> {
+        Some(bytes?.wrapping_sub(self.latest_bytes?).cast_signed())
+    }
+
     /// Returns whether to keep a call that leaves a state of `bytes`, and if so accounts for it. Small updates leave
     /// half of the reserve to the timers.
     ///
-    /// A state that cannot be saved gets no checkpoint, so its linear memory bounds it, and it may shrink step by step.
+    /// A state that cannot be saved must be able to shrink step by step. Its linear memory bounds it meanwhile, and the
+    /// next successful measurement charges its growth.
     pub(crate) fn admit(&mut self, bytes: Option<u64>, uses_reserve: bool) -> bool {
-        let growth = bytes.zip(self.latest_bytes).map(|(now, before)| now.wrapping_sub(before).cast_signed());
         let growth_max = if self.growth_bytes < RESERVE_BYTES_MIN / 2 { GROWTH_PER_PAIR_MAX } else { 0 };
-        let is_admitted =
-            uses_reserve || self.latest_bytes.is_none() || growth.is_some_and(|growth| growth <= growth_max);
+        let is_admitted = uses_reserve
+            || !self.is_current
+            || self.growth_to(bytes).is_some_and(|growth| growth <= growth_max);
         if is_admitted {
-            *self = Self {
-                growth_bytes: self.growth_bytes.saturating_add(growth.unwrap_or(0)),
-                latest_bytes: bytes,
-            };
+            self.record(bytes);
         }
         is_admitted
     }
@@ -110,23 +120,29 @@ impl QuotaFull {
 
     /// Returns the state of a memory machine whose size is taken again at its next call.
     pub(crate) fn unmeasured(self) -> Self {
-        let outgrown = self.outgrown.map(|outgrown| Outgrown { latest_bytes: None, ..outgrown });
+        let outgrown = self.outgrown.map(|outgrown| Outgrown { is_current: false, ..outgrown });
         Self { bytes: 0, growth_bytes: 0, outgrown, ..self }
     }
 
     /// Returns the state of a memory machine after a slice has moved, which is neither growth nor free space.
     pub(crate) fn resharded(mut self, adopted_bytes: u64, released_bytes: u64) -> Self {
+        let moved = |bytes: u64| bytes.saturating_add(adopted_bytes).saturating_sub(released_bytes);
         if self.covers_messages {
-            self.saved_bytes = self.saved_bytes.saturating_add(adopted_bytes).saturating_sub(released_bytes);
+            self.saved_bytes = moved(self.saved_bytes);
+        }
+        if let Some(outgrown) = &mut self.outgrown {
+            outgrown.latest_bytes = outgrown.latest_bytes.map(moved);
         }
         self.unmeasured()
     }
 
     /// Whether the group has used less than `1 / divisor` of its reserve.
     fn has_reserve(&self, divisor: i64) -> bool {
-        let Outgrown { growth_bytes, latest_bytes } = self.outgrown.unwrap_or_default();
-        growth_bytes < RESERVE_BYTES_MIN / divisor
-            && (latest_bytes.is_some() || self.growth_bytes < self.reserve_bytes() / divisor)
+        // Without a current size, one more timer may fire, so that an upgrade which frees space is noticed.
+        match self.outgrown.filter(|outgrown| outgrown.is_current) {
+            Some(outgrown) => outgrown.growth_bytes < RESERVE_BYTES_MIN / divisor,
+            None => self.growth_bytes < self.reserve_bytes() / divisor,
+        }
     }
 
     fn reserve_bytes(&self) -> i64 {
@@ -268,22 +284,30 @@ mod tests {
 
     #[test]
     fn outgrown_machine_leaves_half_of_its_reserve_to_timers() {
-        let mut outgrown = Outgrown { growth_bytes: 0, latest_bytes: Some(100) };
+        let mut outgrown = Outgrown { growth_bytes: 0, latest_bytes: Some(100), is_current: true };
         let full = |outgrown| QuotaFull { outgrown: Some(outgrown), ..QuotaFull::new(0) };
         assert!(!outgrown.admit(Some(165), false) && !outgrown.admit(None, false));
         while outgrown.admit(outgrown.latest_bytes.map(|bytes| bytes + 64), false) {}
         assert_eq!((outgrown.growth_bytes, full(outgrown).is_exhausted()), (512 << 10, false));
         assert!(outgrown.admit(Some(100 + (1 << 20)), true) && full(outgrown).is_exhausted());
-        assert!(full(outgrown).unmeasured().is_exhausted(), "an upgrade does not renew the reserve");
+        for (freed_bytes, is_exhausted) in [(0, true), (1, false)] {
+            let upgraded = full(outgrown).unmeasured();
+            assert!(!upgraded.is_exhausted(), "a timer can fire, which measures the state");
+            let mut measured = upgraded.outgrown.unwrap();
+            measured.record(Some(100 + (1 << 20) - freed_bytes));
+            assert_eq!(full(measured).is_exhausted(), is_exhausted);
+        }
         assert!(outgrown.admit(Some(99 + (1 << 20)), false) && !full(outgrown).is_exhausted());
     }
 
     #[test]
     fn state_that_cannot_be_saved_is_bounded_by_its_memory() {
-        let mut outgrown = Outgrown { growth_bytes: 0, latest_bytes: Some(100) };
+        let mut outgrown = Outgrown { growth_bytes: 0, latest_bytes: Some(100), is_current: true };
         assert!(outgrown.admit(None, true) && outgrown.admit(None, false));
         let full = |growth_bytes| QuotaFull { growth_bytes, outgrown: Some(outgrown), ..QuotaFull::new(0) };
         assert_eq!([0, RESERVE_BYTES_MIN].map(|growth| full(growth).is_exhausted()), [false, true]);
+        assert!(outgrown.admit(Some(1_000), false));
+        assert_eq!(outgrown.growth_bytes, 900);
     }
 
     #[test]

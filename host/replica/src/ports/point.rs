@@ -162,9 +162,8 @@ impl AppliedPoint {
                 grown: full.growth_bytes,
                 covers_messages: full.covers_messages,
                 saved_bytes: full.saved_bytes,
-                outgrown: full.outgrown.map(|Outgrown { growth_bytes, latest_bytes }| StoredOutgrown {
-                    growth_bytes,
-                    latest_bytes,
+                outgrown: full.outgrown.map(|Outgrown { growth_bytes, latest_bytes, is_current }| {
+                    StoredOutgrown { growth_bytes, latest_bytes, is_current }
                 }),
             }),
             attested: self
@@ -234,9 +233,8 @@ impl AppliedPoint {
                 growth_bytes: full.grown,
                 covers_messages: full.covers_messages,
                 saved_bytes: full.saved_bytes,
-                outgrown: full.outgrown.map(|StoredOutgrown { growth_bytes, latest_bytes }| Outgrown {
-                    growth_bytes,
-                    latest_bytes,
+                outgrown: full.outgrown.map(|StoredOutgrown { growth_bytes, latest_bytes, is_current }| {
+                    Outgrown { growth_bytes, latest_bytes, is_current }
                 }),
             }),
         })
@@ -319,6 +317,8 @@ struct StoredOutgrown {
     growth_bytes: i64,
     #[prost(uint64, optional, tag = "2")]
     latest_bytes: Option<u64>,
+    #[prost(bool, tag = "3")]
+    is_current: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -434,7 +434,7 @@ mod tests {
                 growth_bytes: -1,
                 covers_messages: true,
                 saved_bytes: 5,
-                outgrown: Some(Outgrown { growth_bytes: -6, latest_bytes: Some(7) }),
+                outgrown: Some(Outgrown { growth_bytes: -6, latest_bytes: Some(7), is_current: true }),
             }),
             attested: Some(Attested { index: 5, digest: StateDigest([8; 32]) }),
             tables: Sessions::empty(8).into(),

@@ -12,9 +12,9 @@ impl MemoryEntry<'_> {
         if let Some(checkpoint) = instance.loaded() {
             full.outgrown = full.is_outgrown_by(checkpoint.total).then(|| full.outgrown.unwrap_or_default());
         }
-        if let Some(outgrown) = full.outgrown.as_mut().filter(|outgrown| outgrown.latest_bytes.is_none()) {
+        if let Some(outgrown) = full.outgrown.as_mut().filter(|outgrown| !outgrown.is_current) {
             // The checkpoint's size will not do, because the state may have grown while it was taken in the background.
-            outgrown.latest_bytes = self.measure(position)?;
+            outgrown.record(self.measure(position)?);
         }
         self.full = Some(full);
         Ok(())
