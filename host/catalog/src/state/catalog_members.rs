@@ -45,7 +45,7 @@ impl CatalogState {
     }
 
     pub(super) fn require_not_lost(&self, id: NodeId) -> Result<(), CatalogError> {
-        if self.catalog_members.lost.contains(&id) {
+        if self.is_excluded(id) {
             return Err(invalid_membership(format!(
                 "node {id} was lost when the catalog was recovered, and cannot come back"
             )));
@@ -74,18 +74,24 @@ impl CatalogState {
         &self.catalog_members
     }
 
+    /// Whether a recovery of the catalog has excluded this node, which then learns of no further change.
+    #[must_use]
+    pub fn is_excluded(&self, node: NodeId) -> bool {
+        self.catalog_members.lost.contains(&node)
+    }
+
     /// Returns the desired members of the catalog's Raft group, given its `current` members.
     ///
     /// A catalog replica's ID equals its node's ID. This is safe because a node ID is never reused with
     /// another data directory.
     #[must_use]
     pub fn desired_catalog_members(&self, current: &[Member]) -> Vec<Member> {
-        let CatalogMembers { voters, lost, .. } = self.catalog_members();
+        let voters = &self.catalog_members.voters;
         // Initial nodes are members even if they have not registered yet.
         let initial_voters = current.iter().filter(|member| voters.is_empty() && member.role.is_voting());
         let initial_voters = initial_voters.map(|member| member.node);
         let voters: BTreeSet<NodeId> = voters.iter().copied().chain(initial_voters).collect();
-        let registered = self.nodes().map(|node| node.id).filter(|id| !lost.contains(id));
+        let registered = self.nodes().map(|node| node.id).filter(|id| !self.is_excluded(*id));
         let nodes: BTreeSet<NodeId> = registered.chain(voters.iter().copied()).collect();
         let member = |node: NodeId| {
             let role = if voters.contains(&node) { MemberRole::Voter } else { MemberRole::Learner };

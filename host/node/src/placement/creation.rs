@@ -24,7 +24,7 @@ pub fn creation_facts(
     let first_choices = catalog.initial_leaders_by_node();
     let candidate = |node: &Node| {
         // A node that a recovery has excluded from the catalog would never learn of its replicas.
-        let health = if catalog.catalog_members().lost.contains(&node.id) {
+        let health = if catalog.is_excluded(node.id) {
             NodeHealth::Dead
         } else if reachable.contains(&node.id) {
             NodeHealth::Live

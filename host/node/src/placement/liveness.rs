@@ -133,7 +133,7 @@ impl Liveness {
             node.vitals.as_ref().is_none_or(|last| last.reachable_peers != vitals.reachable_peers);
         node.is_failed = vitals.is_failed
             || catalog.node(id).is_none_or(|registered| registered.directory != vitals.directory)
-            || catalog.catalog_members().lost.contains(&id);
+            || catalog.is_excluded(id);
         (node.vitals, node.reported_at, node.misses) = (Some(vitals), now, 0);
         if !node.is_failed {
             if node.is_in_outage {

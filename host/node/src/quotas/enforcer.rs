@@ -305,8 +305,8 @@ impl QuotaEnforcer {
             let may_purge = deleted.is_some();
             let [storage, memory] = state.decide(catalog, (record, tenant), share, deleted, &mut effects);
             let may_be_near_quota = quotas.stored_bytes_max.is_some_and(|max| {
-                let machines = catalog.groups_of(name).filter(|group| group.kind == MachineKind::Memory);
                 tenant.may_be_near_quota(state.storage.latest_bytes(), max, || {
+                    let machines = catalog.groups_of(name).filter(|group| group.kind == MachineKind::Memory);
                     machines.take(nodes).count().max(1)
                 })
             });

@@ -26,9 +26,7 @@ impl History {
                 down: state
                     .nodes()
                     .map(|node| node.id)
-                    .filter(|id| {
-                        !contacts.reachable.contains(id) || state.catalog_members().lost.contains(id)
-                    })
+                    .filter(|id| !contacts.reachable.contains(id) || state.is_excluded(*id))
                     .collect(),
             },
             applied_time_ms: &|host, group| if host == node { monitor.applied_time_ms(group) } else { 0 },

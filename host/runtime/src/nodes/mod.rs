@@ -153,7 +153,7 @@ impl Nodes {
             status: node.status,
             is_drain_requested: node.drain.is_some(),
             labels: node.labels(),
-            is_excluded: state.catalog_members().lost.contains(&node.id),
+            is_excluded: state.is_excluded(node.id),
             failure: if node.id == self.cluster.node() {
                 local_failure.clone()
             } else {
@@ -191,7 +191,7 @@ impl Nodes {
     /// Returns the alarms of `node`, as far as this node knows them.
     fn alarms_of(&self, node: NodeId) -> Vec<String> {
         let mut alarms = self.cluster.alarms_of(node);
-        if self.cluster.catalog_state().catalog_members().lost.contains(&node) {
+        if self.cluster.catalog_state().is_excluded(node) {
             alarms.push("a recovery of the catalog has excluded it: remove it".to_owned());
         }
         if node != self.cluster.node() {

@@ -248,7 +248,7 @@ impl EntryMachine for MemoryEntry<'_> {
         timers: &PendingTimers,
         check_output: impl Fn(Call) -> Call,
     ) -> Result<(Call, u64), ReplicaFault> {
-        self.check_checkpoint_size(position)?;
+        self.measure_if_outgrown(position)?;
         let instance = self.machine.instance_before(self.start, position, Some(self.entry), self.growth)?;
         let store = self.store.take().unwrap_or_else(Overlay::empty);
         let bytes_before = instance.memory_bytes();

@@ -5,8 +5,9 @@ use crate::{ReplicaFault, execution::Task};
 use quorate_types::Position;
 
 impl MemoryEntry<'_> {
-    /// Decides whether the call at `position` is measured, because the last checkpoint has outgrown the reserve.
-    pub(super) fn check_checkpoint_size(&mut self, position: Position) -> Result<(), ReplicaFault> {
+    /// Notes whether the last checkpoint has outgrown the reserve. If so, the state's size before the call at `position` is
+    /// measured, unless it is known.
+    pub(super) fn measure_if_outgrown(&mut self, position: Position) -> Result<(), ReplicaFault> {
         let Some(mut full) = self.full else { return Ok(()) };
         let instance = self.machine.instance_before(self.start, position, Some(self.entry), self.growth)?;
         if let Some(checkpoint) = instance.loaded() {
