@@ -29,9 +29,9 @@ pub(crate) trait EntryMachine {
     /// Records that the plugin is not called for the rest of the entry, starting at `position`.
     fn skip_from(&mut self, position: Position);
 
-    /// Returns whether due timers must stay pending instead of firing.
-    fn holds_timers(&self) -> bool {
-        false
+    /// Returns whether the timers that are due at `position` must stay pending instead of firing.
+    fn holds_timers(&mut self, _position: Position) -> Result<bool, ReplicaFault> {
+        Ok(false)
     }
 }
 
@@ -90,7 +90,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
             return Ok(Admission::Answered);
         }
         let is_timer_held = matches!(task, Task::Timer(_))
-            && (self.machine.holds_timers() || self.entry_tables.holds_timers(self.tables));
+            && (self.machine.holds_timers(position)? || self.entry_tables.holds_timers(self.tables));
         let refusal = match self.refusal() {
             Some(refusal) => refusal,
             None if is_timer_held => Call::from_outcome(Outcome::Full),

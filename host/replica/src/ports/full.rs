@@ -56,7 +56,7 @@ pub struct QuotaFull {
 pub struct Outgrown {
     /// The growth since the first measurement, in bytes.
     pub growth_bytes: i64,
-    /// The size at the last successful measurement.
+    /// The size at the last successful measurement, unless a slice has moved since.
     pub latest_bytes: Option<u64>,
     /// Whether that size still holds. It does not after an upgrade or a resharding, or if the plugin fails to save.
     pub is_current: bool,
@@ -126,19 +126,19 @@ impl QuotaFull {
 
     /// Returns the state of a memory machine after a slice has moved, which is neither growth nor free space.
     pub(crate) fn resharded(mut self, adopted_bytes: u64, released_bytes: u64) -> Self {
-        let moved = |bytes: u64| bytes.saturating_add(adopted_bytes).saturating_sub(released_bytes);
         if self.covers_messages {
-            self.saved_bytes = moved(self.saved_bytes);
+            self.saved_bytes = self.saved_bytes.saturating_add(adopted_bytes).saturating_sub(released_bytes);
         }
-        if let Some(outgrown) = &mut self.outgrown {
-            outgrown.latest_bytes = outgrown.latest_bytes.map(moved);
+        // A plugin may encode a slice and its saved state differently, so the next measurement starts afresh.
+        if let Some(outgrown) = self.outgrown.as_mut().filter(|_| adopted_bytes != released_bytes) {
+            outgrown.latest_bytes = None;
         }
         self.unmeasured()
     }
 
     /// Whether the group has used less than `1 / divisor` of its reserve.
     fn has_reserve(&self, divisor: i64) -> bool {
-        // Without a current size, one more timer may fire, so that an upgrade which frees space is noticed.
+        // Without a current size, the leader proposes due timers, whose entry measures the state before they fire.
         match self.outgrown.filter(|outgrown| outgrown.is_current) {
             Some(outgrown) => outgrown.growth_bytes < RESERVE_BYTES_MIN / divisor,
             None => self.growth_bytes < self.reserve_bytes() / divisor,
@@ -292,12 +292,23 @@ mod tests {
         assert!(outgrown.admit(Some(100 + (1 << 20)), true) && full(outgrown).is_exhausted());
         for (freed_bytes, is_exhausted) in [(0, true), (1, false)] {
             let upgraded = full(outgrown).unmeasured();
-            assert!(!upgraded.is_exhausted(), "a timer can fire, which measures the state");
+            assert!(!upgraded.is_exhausted(), "the entry of a timer measures the state");
             let mut measured = upgraded.outgrown.unwrap();
             measured.record(Some(100 + (1 << 20) - freed_bytes));
             assert_eq!(full(measured).is_exhausted(), is_exhausted);
         }
         assert!(outgrown.admit(Some(99 + (1 << 20)), false) && !full(outgrown).is_exhausted());
+    }
+
+    #[test]
+    fn size_of_a_slice_is_not_compared_with_that_of_the_saved_state() {
+        let outgrown = Outgrown { growth_bytes: 7, latest_bytes: Some(1_000), is_current: true };
+        let full = QuotaFull { outgrown: Some(outgrown), ..QuotaFull::new(0) };
+        for (adopted_bytes, released_bytes, saved_bytes) in [(0, 700, 500), (700, 0, 1_500)] {
+            let mut outgrown = full.resharded(adopted_bytes, released_bytes).outgrown.unwrap();
+            outgrown.record(Some(saved_bytes));
+            assert_eq!(outgrown.growth_bytes, 7);
+        }
     }
 
     #[test]

@@ -233,8 +233,8 @@ impl EntryMachine for StoreEntry<'_> {
 
     fn skip_from(&mut self, _position: Position) {}
 
-    fn holds_timers(&self) -> bool {
-        self.full.is_some_and(|full| full.is_exhausted())
+    fn holds_timers(&mut self, _position: Position) -> Result<bool, ReplicaFault> {
+        Ok(self.full.is_some_and(|full| full.is_exhausted()))
     }
 }
 

@@ -277,8 +277,9 @@ impl EntryMachine for MemoryEntry<'_> {
         Arc::make_mut(&mut self.machine.skipped).add_from(position);
     }
 
-    fn holds_timers(&self) -> bool {
-        self.full.is_some_and(|full| full.is_exhausted())
+    fn holds_timers(&mut self, position: Position) -> Result<bool, ReplicaFault> {
+        self.measure_if_outgrown(position)?;
+        Ok(self.full.is_some_and(|full| full.is_exhausted()))
     }
 }
 

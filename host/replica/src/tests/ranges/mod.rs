@@ -2,6 +2,7 @@
 
 mod durability;
 mod failures;
+mod full;
 mod moving;
 mod on_disk;
 mod timers;
