@@ -77,7 +77,7 @@ impl Outgrown {
     /// half of the reserve to the timers.
     ///
     /// A state that cannot be saved must be able to shrink step by step. Its linear memory bounds it meanwhile, and the
-    /// next successful measurement charges its growth.
+    /// next successful measurement charges its growth, unless a slice moves first.
     pub(crate) fn admit(&mut self, bytes: Option<u64>, uses_reserve: bool) -> bool {
         let growth_max = if self.growth_bytes < RESERVE_BYTES_MIN / 2 { GROWTH_PER_PAIR_MAX } else { 0 };
         let is_admitted = uses_reserve
@@ -126,10 +126,11 @@ impl QuotaFull {
 
     /// Returns the state of a memory machine after a slice has moved, which is neither growth nor free space.
     pub(crate) fn resharded(mut self, adopted_bytes: u64, released_bytes: u64) -> Self {
+        // A plugin may encode a slice and its saved state differently. That is close enough for the estimate
+        // `saved_bytes`, but measurements start afresh.
         if self.covers_messages {
             self.saved_bytes = self.saved_bytes.saturating_add(adopted_bytes).saturating_sub(released_bytes);
         }
-        // A plugin may encode a slice and its saved state differently, so the next measurement starts afresh.
         if let Some(outgrown) = self.outgrown.as_mut().filter(|_| adopted_bytes != released_bytes) {
             outgrown.latest_bytes = None;
         }
