@@ -1,6 +1,7 @@
 //! Decides when a store machine measures its state because its count of stored bytes is inaccurate.
 //!
-//! A busy group is measured by its snapshots anyway, so this waits until the estimate stops changing.
+//! A busy group is measured by its snapshots anyway, so this waits until the estimate stops changing. The wait grows
+//! while the group stays busy, because one of many lightly used groups often has a short pause.
 
 use super::{ApplyEffect, Wake, effect::Effects};
 use crate::quotas::scan_interval;
@@ -8,11 +9,14 @@ use quorate_replica::StoredSize;
 use std::time::Duration;
 
 const DELAY_MIN: Duration = Duration::from_secs(2);
+const DELAY_MAX: Duration = Duration::from_secs(8);
 
 #[derive(Default)]
 pub(super) struct Recounts {
     /// The unverified bytes when the pending wake-up was set.
     waiting_with: Option<u64>,
+    /// The number of successive waits during which the estimate has changed.
+    busy_waits: u32,
 }
 
 impl Recounts {
@@ -26,9 +30,10 @@ impl Recounts {
             && !size.is_large_after_restart()
         {
             self.waiting_with = Some(size.unverified_bytes);
+            let delay = DELAY_MIN.saturating_mul(2_u32.saturating_pow(self.busy_waits)).min(DELAY_MAX);
             effects.push(ApplyEffect::WakeAfter {
                 wake: Wake::Recount,
-                after: DELAY_MIN + scan_interval(size.plugin_bytes),
+                after: delay + scan_interval(size.plugin_bytes),
             });
         }
     }
@@ -37,6 +42,7 @@ impl Recounts {
     pub(super) fn is_due<W>(&mut self, size: StoredSize, is_leader: bool, effects: &mut Effects<W>) -> bool {
         let is_quiet = self.waiting_with.take() == Some(size.unverified_bytes);
         let is_due = size.is_outdated || (is_quiet && !size.is_accurate());
+        self.busy_waits = if is_due || size.is_accurate() { 0 } else { self.busy_waits.saturating_add(1) };
         if !is_due {
             self.schedule(size, is_leader, effects);
         }
@@ -47,6 +53,25 @@ impl Recounts {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn wait_grows_while_the_group_stays_busy() {
+        let size = |unverified_bytes| StoredSize {
+            follows_entries: true,
+            unverified_bytes,
+            ..StoredSize::default()
+        };
+        let (mut recounts, mut effects) = (Recounts::default(), Effects::<()>::new());
+        recounts.schedule(size(1), true, &mut effects);
+        let are_due = [2, 3, 4, 4].map(|bytes| recounts.is_due(size(bytes), true, &mut effects));
+        assert_eq!(are_due, [false, false, false, true]);
+        recounts.schedule(size(1), true, &mut effects);
+        let seconds = effects.iter().map(|effect| match effect {
+            ApplyEffect::WakeAfter { after, .. } => after.as_secs(),
+            _ => 0,
+        });
+        assert_eq!(seconds.collect::<Vec<_>>(), [2, 4, 8, 8, 2]);
+    }
 
     #[test]
     fn follower_recounts_after_a_large_deletion_but_not_after_a_restart() {
