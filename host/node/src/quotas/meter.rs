@@ -12,7 +12,9 @@ use std::{
 };
 
 /// The commands per second on one node above which a tenant's replicas look up only a sample of their writes.
-const SAMPLED_COMMANDS_PER_SECOND_MIN: u128 = 1_000;
+const SAMPLING_START_COMMANDS_PER_SECOND: u128 = 1_000;
+/// The rate at which sampling ends. It is lower, because the lookups could keep a saturated node below the first.
+const SAMPLING_END_COMMANDS_PER_SECOND: u128 = 250;
 
 /// The error for a request that exceeds its tenant's rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -226,7 +228,10 @@ impl Meter {
     /// Returns and resets the usage since the last call, as per-second rates over `elapsed`.
     pub fn take_usage(&self, now: Duration, elapsed: Duration) -> Rates<RateUsage> {
         let applied = u128::from(self.applied_commands.swap(0, Relaxed));
-        self.is_busy.store(applied * 1_000 > SAMPLED_COMMANDS_PER_SECOND_MIN * elapsed.as_millis(), Relaxed);
+        let was_busy = self.is_busy.load(Relaxed);
+        let threshold =
+            if was_busy { SAMPLING_END_COMMANDS_PER_SECOND } else { SAMPLING_START_COMMANDS_PER_SECOND };
+        self.is_busy.store(applied * 1_000 > threshold * elapsed.as_millis(), Relaxed);
         let Rates { commands, fuel } = &self.buckets;
         let usage = |bucket: &TokenBucket, max: &AtomicU64| {
             let usage = bucket.take_usage(elapsed);
@@ -255,7 +260,8 @@ mod tests {
             meter.take_usage(SECOND, SECOND);
             [true, false].map(|is_leader| meter.count_entry(&entry, is_leader))
         };
-        assert_eq!([after(1_100), after(900)], [[Lookups::Sample; 2], [Lookups::Moderate; 2]]);
+        let (moderate, sample) = ([Lookups::Moderate; 2], [Lookups::Sample; 2]);
+        assert_eq!([900, 1_100, 300, 200, 900].map(after), [moderate, sample, sample, moderate, moderate]);
         meter.set_storage_limit(Some(1), 0);
         assert_eq!(after(1_100), [Lookups::All, Lookups::Moderate]);
     }
