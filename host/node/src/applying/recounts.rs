@@ -30,7 +30,8 @@ impl Recounts {
             && !size.is_large_after_restart()
         {
             self.waiting_with = Some(size.unverified_bytes);
-            let delay = DELAY_MIN.saturating_mul(2_u32.saturating_pow(self.busy_waits)).min(DELAY_MAX);
+            let doublings = if size.is_outdated { 0 } else { self.busy_waits };
+            let delay = DELAY_MIN.saturating_mul(2_u32.saturating_pow(doublings)).min(DELAY_MAX);
             effects.push(ApplyEffect::WakeAfter {
                 wake: Wake::Recount,
                 after: delay + scan_interval(size.plugin_bytes),
@@ -66,11 +67,18 @@ mod tests {
         let are_due = [2, 3, 4, 4].map(|bytes| recounts.is_due(size(bytes), true, &mut effects));
         assert_eq!(are_due, [false, false, false, true]);
         recounts.schedule(size(1), true, &mut effects);
+        // A former leader learns of a large deletion.
+        assert!(!recounts.is_due(size(2), false, &mut effects));
+        recounts.schedule(
+            StoredSize { is_outdated: true, measured_index: 7, ..size(2) },
+            false,
+            &mut effects,
+        );
         let seconds = effects.iter().map(|effect| match effect {
             ApplyEffect::WakeAfter { after, .. } => after.as_secs(),
             _ => 0,
         });
-        assert_eq!(seconds.collect::<Vec<_>>(), [2, 4, 8, 8, 2]);
+        assert_eq!(seconds.collect::<Vec<_>>(), [2, 4, 8, 8, 2, 2]);
     }
 
     #[test]
