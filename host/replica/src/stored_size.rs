@@ -4,8 +4,8 @@
 //! machine then adds the pairs that it stored, and subtracts those that it replaced or deleted. For example, a timer
 //! that replaces a value of 10 bytes with one of 100 adds 90.
 //!
-//! Finding the pair that a write replaces costs as much as a small command. Unless a storage quota depends on the
-//! count, a busy replica therefore looks up only a sample of its small writes. It assumes that the others are
+//! Finding the pair that a write replaces costs as much as a small command, unless the plugin has just read it. Without a
+//! storage quota, a busy replica therefore looks up only a sample of its small writes. It assumes that the others are
 //! insertions or overwrites like the last sampled one, and adds them to the *unverified* bytes, which bound the unseen
 //! growth until the next measurement. The host cannot see inside a memory machine, so all its changes since its last
 //! checkpoint are unverified.
@@ -237,6 +237,8 @@ impl SizeCounter {
             let preceding = removed[..removed.partition_point(|range| range.start <= key)].last();
             let freed = if preceding.is_some_and(|range| range.contains(key)) {
                 0
+            } else if let Some((_, old)) = changes.known_sizes.iter().find(|(known, _)| known == key) {
+                old.map_or(0, |bytes| pair_bytes(key, &[]) + bytes as u64)
             } else if self.lookups == Lookups::All || value.is_none() || self.spend() {
                 let view = match &view {
                     Some(view) => view,

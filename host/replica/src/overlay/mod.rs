@@ -18,6 +18,9 @@ pub(crate) use empty_ranges::{EmptyRangeCache, after};
 use ranges::RangeSet;
 use std::{cell::RefCell, collections::BTreeMap, fmt, iter, mem, ops::Bound, sync::Arc};
 
+/// The number of reads in one entry whose sizes are kept. That covers a single command, and costs a large batch little.
+const KNOWN_SIZES_MAX: usize = 16;
+
 /// Why a plugin's store call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
@@ -63,6 +66,8 @@ struct Layers {
     command: Layer,
     command_bytes: u64,
     empty_ranges: RefCell<EmptyRangeCache>,
+    /// See [`StoreChanges::known_sizes`].
+    known_sizes: RefCell<Vec<(Bytes, Option<usize>)>>,
 }
 
 #[derive(Clone, Copy)]
@@ -152,6 +157,7 @@ impl Overlay {
             command: Layer::default(),
             command_bytes: 0,
             empty_ranges: RefCell::default(),
+            known_sizes: RefCell::default(),
         }))
     }
 
@@ -175,10 +181,15 @@ impl Overlay {
     /// Returns a key's value as the current command sees it.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.check_key(key)?;
-        match self.0.command.get(key).or_else(|| self.0.entry.get(key)) {
-            Some(value) => Ok(value.cloned()),
-            None => Ok(self.0.view.get(key)?),
+        if let Some(value) = self.0.command.get(key).or_else(|| self.0.entry.get(key)) {
+            return Ok(value.cloned());
         }
+        let value = self.0.view.get(key)?;
+        let mut known_sizes = self.0.known_sizes.borrow_mut();
+        if known_sizes.len() < KNOWN_SIZES_MAX {
+            known_sizes.push((Bytes::copy_from_slice(key), value.as_ref().map(Bytes::len)));
+        }
+        Ok(value)
     }
 
     /// Sets the value of a key.
@@ -265,7 +276,8 @@ impl Overlay {
     pub(crate) fn into_changes_and_empty_ranges(mut self) -> (StoreChanges, EmptyRangeCache) {
         let mut empty_ranges = mem::take(self.0.empty_ranges.get_mut());
         empty_ranges.roll_back_command();
-        (self.into_changes(), empty_ranges)
+        let known_sizes = self.0.known_sizes.take();
+        (StoreChanges { known_sizes, ..self.into_changes() }, empty_ranges)
     }
 
     /// Charges `bytes` against the limit on one command's changes.

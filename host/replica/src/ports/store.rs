@@ -122,6 +122,9 @@ pub struct StoreChanges {
     pub keys: BTreeMap<Bytes, Option<Bytes>>,
     /// The changed rows of the host's tables that are in memory, which the plugin cannot see.
     pub rows: TableRows,
+    /// Some keys that the entry has read, each with the size of its value before the entry, or `None` if it had none.
+    /// They save lookups when the stored bytes are counted.
+    pub known_sizes: Vec<(Bytes, Option<usize>)>,
 }
 
 impl StoreChanges {

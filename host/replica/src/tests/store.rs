@@ -4,8 +4,9 @@ use super::harness::{
     FUEL, Host, KINDS, MEMORY_BYTES, commands_entry, committed, configuration, reply_text, trap_kind,
 };
 use crate::{
-    EntryBody, ReplicaFault,
-    ports::{HostFault, Outcome, StateStore, TrapKind},
+    EntryBody, Lookups, ReplicaFault,
+    ports::{HostFault, Outcome, ScanRange, StateStore, TrapKind},
+    stored_size::PAIR_FRAME_BYTES,
 };
 use bytes::Bytes;
 use quorate_types::MachineKind;
@@ -248,4 +249,22 @@ fn store_machine_ignores_checkpoint_entries() {
     let result = host.append(EntryBody::Checkpoint { time_ms: 9 });
     assert_eq!((result.checkpoint, host.disk.snapshots.indexes()), (None, vec![]));
     assert_eq!(host.get("a"), "1");
+}
+
+#[test]
+fn keys_that_the_plugin_has_read_are_counted_exactly_without_a_lookup() {
+    let [sampled, exact] = [Lookups::Sample, Lookups::All].map(|lookups| {
+        let mut host = Host::new(MachineKind::Store);
+        host.replica.set_lookups(lookups);
+        for round in 0..10 {
+            host.apply(&["add a 1000", &format!("add new-{round} 1"), "add a 99999", "add b 1", "remove b"]);
+        }
+        let size = host.replica.stored_size();
+        let pairs = host.disk.state.view().unwrap().scan(&ScanRange::everything()).unwrap();
+        let stored =
+            pairs.iter().map(|(key, value)| PAIR_FRAME_BYTES + key.len() + value.len()).sum::<usize>();
+        assert_eq!(size.plugin_bytes, stored as u64);
+        size
+    });
+    assert_eq!(sampled, exact);
 }
