@@ -3,7 +3,7 @@
 //! A node compiles at a low priority, so other tests could delay an upload beyond any timeout. The command line
 //! compiles at normal priority and without a deadline, and the node then finds the code in a shared cache.
 
-use crate::{Cluster, Settings, binary};
+use crate::{Cluster, Node, Settings, binary};
 use std::{
     env, fs,
     os::unix::fs::{DirBuilderExt, symlink},
@@ -21,11 +21,17 @@ const COMMAND_LINE_CACHE: &str = "quorate/compiled";
 /// # Panics
 /// If the component is not a valid plugin.
 pub fn precompile(component: &Path) {
-    let Some(shared) = env::var_os(COMPILED_VARIABLE) else { return };
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(&shared).expect("the cache is writable");
+    if let Some(shared) = env::var_os(COMPILED_VARIABLE) {
+        compile_into(Path::new(&shared), component);
+    }
+}
+
+/// Compiles a component into `cache`, by running `quorate plugin check` with its own cache linked to that directory.
+pub(crate) fn compile_into(cache: &Path, component: &Path) {
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(cache).expect("the cache is writable");
     let caches = tempfile::tempdir().expect("a temporary directory");
     fs::create_dir(caches.path().join("quorate")).expect("the directory is writable");
-    symlink(shared, caches.path().join(COMMAND_LINE_CACHE)).expect("the directory is writable");
+    symlink(cache, caches.path().join(COMMAND_LINE_CACHE)).expect("the directory is writable");
     let mut check = Command::new(binary());
     check.args(["plugin", "check"]).arg(component).env("XDG_CACHE_HOME", caches.path());
     let output = check.output().expect("quorate runs");
@@ -41,13 +47,21 @@ impl Cluster {
         let default = || env::home_dir().expect("the user has a home directory").join(".cache");
         let cache =
             env::var_os("XDG_CACHE_HOME").map_or_else(default, PathBuf::from).join(COMMAND_LINE_CACHE);
-        let settings = Settings::default();
-        let mut cluster = Self::prepare(&settings);
-        for id in 1..=settings.nodes {
-            cluster.node_mut(id).set_environment([(COMPILED_VARIABLE, cache.clone().into())]);
+        Self::prepare(&Settings::default()).start_with_code_cache(&cache).await
+    }
+
+    /// Returns the code cache that all tests share or, if there is none, a directory for this cluster's nodes to share.
+    pub(crate) fn shared_code_cache(&self) -> PathBuf {
+        env::var_os(COMPILED_VARIABLE).map_or_else(|| self.directory().join("compiled"), PathBuf::from)
+    }
+
+    /// Starts a prepared cluster whose nodes all use `cache`, including those that join later.
+    pub(crate) async fn start_with_code_cache(mut self, cache: &Path) -> Self {
+        for id in self.nodes().iter().map(Node::id).collect::<Vec<_>>() {
+            self.node_mut(id).set_environment([(COMPILED_VARIABLE, cache.into())]);
         }
-        cluster.start_initial_nodes().unwrap_or_else(|error| panic!("{error}"));
-        cluster.ready().await;
-        cluster
+        self.start_initial_nodes().unwrap_or_else(|error| panic!("{error}"));
+        self.ready().await;
+        self
     }
 }

@@ -10,7 +10,7 @@ use super::{
     restores::UNCOVERED_REASONS,
     workload::{format_time, now_ms, reply_text},
 };
-use crate::{component, precompile};
+use crate::{compiled::compile_into, component};
 use fastrand::Rng;
 use quorate_proto::reason;
 use std::{
@@ -100,7 +100,8 @@ impl MixedRun {
         let start = bytes.windows(VERSION_MARKER.len()).position(|window| window == VERSION_MARKER);
         bytes[start.expect("a version") + VERSION_MARKER.len() - 1] += self.payments.version.get();
         let path = self.write_file("payouts.wasm", bytes);
-        spawn_blocking(move || precompile(&path)).await.expect("the plugin is valid");
+        let code_cache = self.cluster.borrow().shared_code_cache();
+        spawn_blocking(move || compile_into(&code_cache, &path)).await.expect("the plugin is valid");
         self.write_file("quorate-app.toml", APPLICATION_FILE);
         self.admin.retry("deploy --yes --timeout 30s", &IN_PROGRESS_REASONS, &[]).await;
     }

@@ -25,7 +25,7 @@ mod workload;
 
 pub use payment_provider::{PaymentProvider, PaymentRequest};
 
-use crate::{BackgroundProcess, Cluster, Settings, component};
+use crate::{BackgroundProcess, Cluster, Settings, compiled::compile_into, component};
 use command_line::CommandLine;
 use fastrand::Rng;
 use futures::{
@@ -185,15 +185,20 @@ impl MixedRun {
             placement_acts: true,
             ..Settings::default()
         };
-        let cluster = Cluster::start_with(settings).await;
+        let cluster = Cluster::prepare(&settings);
+        // The nodes share precompiled code. Otherwise, on a slow machine, the faults could kill a node each time
+        // before it has finished compiling a plugin.
+        let code_cache = cluster.shared_code_cache();
+        let cluster = cluster.start_with_code_cache(&code_cache).await;
         let admin = CommandLine::new(&cluster, INITIAL_NODES);
         for plugin in
             [Plugin::Kv, Plugin::Counter, Plugin::Typed].map(Plugin::name).into_iter().chain(["bank"])
         {
             let mut bytes = fs::read(component(plugin)).expect("the component can be read");
             for version in [1, 2] {
-                fs::write(cluster.directory().join("plugin.wasm"), &bytes)
-                    .expect("the directory is writable");
+                let path = cluster.directory().join("plugin.wasm");
+                fs::write(&path, &bytes).expect("the directory is writable");
+                compile_into(&code_cache, &path);
                 admin.ok(&format!("plugin upload test/{plugin}@{version} plugin.wasm")).await;
                 bytes.extend(CUSTOM_SECTION);
             }
