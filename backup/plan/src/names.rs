@@ -33,6 +33,13 @@ impl HistoryId {
         self.sharded.unwrap_or(self.group)
     }
 
+    /// Returns the history that continues this one's log once the group is sharded, or `None` for a range.
+    #[must_use]
+    pub fn first_range(&self) -> Option<Self> {
+        let range = || Self { name: self.name.range(self.group), sharded: Some(self.group), ..self.clone() };
+        self.sharded.is_none().then(range)
+    }
+
     /// The path under which the history's objects are stored.
     #[must_use]
     pub fn prefix(&self) -> String {

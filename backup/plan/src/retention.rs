@@ -3,7 +3,7 @@
 //! A plan is a sequence of steps. The objects of one step may be deleted in any order, but only after all earlier steps.
 //! Wherever the deletion stops, every listed range can be restored, and nothing appears to be lost.
 
-use crate::{BaseName, History, HistoryId, HistoryPart, Inventory, LogName, Scope};
+use crate::{BaseName, History, HistoryPart, Inventory, LogName, Scope};
 use quorate_types::ClusterId;
 
 /// The maximum duration of a backup. A backup that takes longer is abandoned, because pruning does not
@@ -52,9 +52,7 @@ impl Inventory {
             .histories
             .range(id..)
             .take_while(|(other, _)| (other.cluster, other.group) == (id.cluster, id.group));
-        // Sharding a group continues its log under the name of a range.
-        let as_range = HistoryId { name: id.name.range(id.group), sharded: Some(id.group), ..id.clone() };
-        let continued = self.histories.get_key_value(&as_range).filter(|_| id.sharded.is_none());
+        let continued = id.first_range().and_then(|range| self.histories.get_key_value(&range));
         let is_superseded =
             epochs.skip(1).chain(continued).any(|(_, later)| later.oldest_required_base(cutoff_ms).is_some());
         let has_ended = (is_superseded || !group_exists) && history.last_activity_ms() < cutoff_ms;

@@ -88,14 +88,24 @@ impl Inventory {
         if !histories.is_empty() && clusters.len() > 1 {
             return Err(ResolveError::Ambiguous(clusters.iter().map(|id| format!("cluster {id}")).collect()));
         }
-        let unsharded =
-            others.iter().filter(|history| history.find_range(target).is_some()).filter_map(|history| {
+        let unsharded = others
+            .iter()
+            .filter(|history| history.find_range(target).is_some() && !self.is_continued(history))
+            .filter_map(|history| {
                 Some(ShardedInstant {
                     time_ms: history.archived_time_before(target.time_ms().unwrap_or(u64::MAX))?,
                     sharded: history.id.group,
                 })
             });
         Ok(RangeHistories { histories, target, unsharded: unsharded.max() })
+    }
+
+    /// Whether the group's first range continues this unsharded history. The ranges then have the later state,
+    /// even if the history covers a later time, because the two overlap or a leader's clock was ahead.
+    fn is_continued(&self, unsharded: &History) -> bool {
+        let taken_ms = |history: &History| history.newest_base().map(|base| base.taken_ms);
+        let range = unsharded.id.first_range().and_then(|id| self.histories.get(&id));
+        range.is_some_and(|range| taken_ms(range) >= taken_ms(unsharded))
     }
 }
 
@@ -223,6 +233,14 @@ mod tests {
         assert_eq!(instants(&inventory, Target::Latest), []);
         assert_eq!(instants(&inventory, Target::Before(25)), [(25, vec![]), (20, vec![1, 2])]);
         assert_eq!(instants(&inventory, Target::Time(15)), [(15, vec![1, 2])]);
+    }
+
+    #[test]
+    fn ranges_take_precedence_over_their_own_unsharded_history_that_covers_a_later_time() {
+        let mut inventory = Inventory::default();
+        back_up(&mut inventory, 1, false, 10, 90);
+        back_up(&mut inventory, 1, true, 30, 40);
+        assert_eq!(instants(&inventory, Target::Latest), [(40, vec![1])]);
     }
 
     #[test]

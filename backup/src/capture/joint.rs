@@ -272,7 +272,9 @@ impl JointBackup<'_> {
                     self.archived().entry(range.history.clone()).and_modify(|(cursor, _)| *cursor = end);
                     goal.ok_or_else(no_leader)?;
                 }
-                FetchResult::Gap | FetchResult::Failed => _ = self.archived().remove(&range.history),
+                FetchResult::Split { .. } | FetchResult::Gap | FetchResult::Failed => {
+                    _ = self.archived().remove(&range.history);
+                }
             }
         }
         Ok(())

@@ -13,6 +13,7 @@ use crate::{
 };
 use prost::Message;
 use quorate_proto::{
+    entry::{EntryBody, Order, RangeOrder},
     errors,
     v1::{FollowCursor, FollowRequest, LogEntries, LogPosition, follow_response::Part},
 };
@@ -65,21 +66,23 @@ impl Capture {
             _ = unresponsive.wait_for(|nodes| nodes.contains(&node)) => Err(group.unreachable_error()),
             read = self.read_batch(address, group, after) => read,
         };
-        let Some(Batch { entries, end, uses_messages }) = read.map_err(TransferError::Node)? else {
+        let Some(Batch { mut entries, end, uses_messages }) = read.map_err(TransferError::Node)? else {
             return Ok(FetchResult::Gap);
         };
+        let split_ms = if group.history.sharded.is_none() { truncate_at_split(&mut entries) } else { None };
         self.store_plugins(address, &group.history.tenant(), &entries.plugins).await?;
         if uses_messages && !self.flagged.lock().await.contains(&group.history) {
             self.flag_messages(&group.history).await?;
         }
         let fetched = if end.is_some() { FetchResult::CaughtUp } else { FetchResult::Partial };
-        let digest = end.unwrap_or_default().digest;
+        let digest = end.filter(|_| split_ms.is_none()).unwrap_or_default().digest;
         let stored = self
             .archive
             .write_log(&group.history, after, entries, digest)
             .await
             .map_err(TransferError::Archive)?;
-        Ok(fetched(from_wire(&stored)))
+        let end = from_wire(&stored);
+        Ok(split_ms.map_or(fetched(end), |began_ms| FetchResult::Split { end, began_ms }))
     }
 
     /// Reads at least one entry, or returns `None` at a gap. The stream is closed before the upload, so that
@@ -119,4 +122,19 @@ impl Capture {
         }
         Ok(Some(Batch { entries, end: None, uses_messages }))
     }
+}
+
+/// Removes the first entry that releases keys to another range, and all later entries. Returns that entry's log time.
+fn truncate_at_split(log: &mut LogEntries) -> Option<u64> {
+    let mut orders = log.entries.iter().enumerate().filter(|(_, entry)| EntryBody::is_order(&entry.data));
+    let (offset, time_ms) = orders.find_map(|(offset, entry)| match EntryBody::decode(&entry.data) {
+        Ok(EntryBody::Order { time_ms, order: Order::Range(order) })
+            if matches!(*order, RangeOrder::Release(_)) =>
+        {
+            Some((offset, time_ms))
+        }
+        _ => None,
+    })?;
+    log.entries.truncate(offset);
+    Some(time_ms)
 }

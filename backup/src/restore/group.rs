@@ -182,13 +182,21 @@ impl Restorer {
         };
         let (mut restored, mut plugins) = (RestoredGroup::default(), self.plugins.lock().await);
         let mut state = self.cancellable(self.load_state(archive, point, false)).await?;
-        // A backup service keeps archiving a group briefly before it learns that the group is sharded.
+        // A backup can take a base before it learns that the group is sharded, and earlier releases also
+        // archived its log until then.
         if state.summary.range.as_ref().is_some_and(|range| !range.bounds.is_all()) {
             let message = format!(
                 "{} had begun to split at index {}, and its other ranges are not archived",
                 point.history.id.name, point.index
             );
             return Err(refused(message, "restore an earlier point, with --at or --index"));
+        }
+        if state.summary.range.is_some() {
+            restored.warnings.push(format!(
+                "{} was sharded at that point, but its ranges were not archived yet; the new group is not sharded \
+                 until you run `quorate group shard`",
+                point.history.id.name
+            ));
         }
         let (request, _) = self
             .cancellable(self.prepare_import(

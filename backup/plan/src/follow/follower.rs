@@ -42,6 +42,13 @@ pub enum FetchResult {
     CaughtUp(Position),
     /// The entries up to this position are durable, and more may follow.
     Partial(Position),
+    /// The entries of an unsharded history are durable up to `end`. The next entry begins a split, so it belongs
+    /// only to the history of the first range.
+    Split {
+        end: Position,
+        /// The log time of that next entry.
+        began_ms: u64,
+    },
     /// No source delivered the next entry, and at least one reported that the entry is permanently
     /// unavailable.
     Gap,
@@ -56,11 +63,13 @@ pub enum FetchResult {
 #[derive(Clone, Debug, Default)]
 pub struct HistoryFollower {
     is_continuous: bool,
+    /// Whether the group has been sharded, so that this history gets no further bases.
+    is_superseded: bool,
     /// The last index of the newest base, and the latest time at which that index was still the group's last.
     base: Option<Mark>,
     restorable: Option<Mark>,
-    /// The last archived entry of the log that continues a base. `None` before the first base and after a
-    /// gap.
+    /// The last archived entry of the log that continues a base. `None` before the first base, after a
+    /// gap, and at a split.
     log: Option<Position>,
     /// The position of the state that is being exported.
     export_state: Option<Position>,
@@ -135,6 +144,19 @@ impl HistoryFollower {
         self.is_exporting || self.fetch.is_some()
     }
 
+    /// Stops taking bases, because the group has become the first range of a sharded group.
+    pub fn supersede(&mut self) {
+        self.is_superseded = true;
+    }
+
+    /// Whether this unsharded history may still gain entries that precede the base of the group's `first_range`.
+    /// A scheduled base that is in flight adds none, and may take long.
+    #[must_use]
+    pub fn has_tail(&self, first_range: &Self) -> bool {
+        let precedes_base = |log: Position| first_range.base.is_none_or(|base| log.index < base.index);
+        self.fetch.is_some() || self.is_exporting_first_base() || self.log.is_some_and(precedes_base)
+    }
+
     pub(super) fn is_exporting_first_base(&self) -> bool {
         self.is_exporting && self.base.is_none()
     }
@@ -171,7 +193,7 @@ impl HistoryFollower {
         }
         let holds_log = self.is_continuous && self.log.is_none();
         let is_due = holds_log || self.base.is_none_or(|base| base.time_ms < due_ms);
-        if self.is_exporting || self.is_checking || now_ms < self.retry_at_ms {
+        if self.is_superseded || self.is_exporting || self.is_checking || now_ms < self.retry_at_ms {
             return actions;
         }
         if is_due && poll.is_available() {
@@ -201,6 +223,11 @@ impl HistoryFollower {
                 // ahead.
                 let entry_time_ms = if end.time_ms <= fetch.polled_ms { end.time_ms } else { 0 };
                 self.advance_restorable(end, reached.map_or(entry_time_ms, |goal| goal.time_ms));
+            }
+            FetchResult::Split { end, began_ms } => {
+                self.log = None;
+                // The entry's timestamp may come from a clock that is ahead.
+                self.advance_restorable(end, began_ms.saturating_sub(1).min(fetch.polled_ms));
             }
             FetchResult::Gap => self.log = None,
             FetchResult::Failed => {}

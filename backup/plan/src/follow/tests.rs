@@ -171,6 +171,35 @@ fn entries_after_log_gap_are_kept_but_not_fetched_until_new_base_backup_finishes
 }
 
 #[test]
+fn superseded_history_is_archived_until_it_meets_the_base_of_its_first_range() {
+    let (mut unsharded, mut range) = (follower_with_base(true), HistoryFollower::new(true));
+    unsharded.supersede();
+    assert_eq!(unsharded.on_poll(&leader_at(20), 200, 200), [fetch(10)], "no base is due");
+    unsharded.on_fetch_finished(FetchResult::CaughtUp(position(20)));
+    assert!(unsharded.has_tail(&range));
+    range.on_export_finished(position(25), 200);
+    assert!(unsharded.has_tail(&range));
+
+    assert_eq!(unsharded.on_poll(&leader_at(25), 300, 200), [fetch(20)]);
+    unsharded.on_fetch_finished(FetchResult::CaughtUp(position(25)));
+    assert!(!unsharded.has_tail(&range));
+    assert!(!follower_with_base(false).has_tail(&range), "its log is not archived");
+}
+
+#[test]
+fn unsharded_history_ends_just_before_a_split_and_never_after_the_poll() {
+    for (began_ms, until_ms) in [(150, 149), (3_600_000, 200)] {
+        let mut unsharded = follower_with_base(true);
+        assert_eq!(unsharded.on_poll(&leader_at(30), 200, 200), [fetch(10), export(false)]);
+        unsharded.supersede();
+        assert_eq!(unsharded.on_fetch_finished(FetchResult::Split { end: position(24), began_ms }), None);
+        assert_eq!(unsharded.on_poll(&leader_at(30), 300, 0), []);
+        assert_eq!(unsharded.restorable(), mark(24, until_ms));
+        assert!(!unsharded.has_tail(&HistoryFollower::new(true)), "the export does not count");
+    }
+}
+
+#[test]
 fn failed_exports_back_off() {
     let mut follower = HistoryFollower::new(false);
     let mut attempts = Vec::new();

@@ -3,17 +3,17 @@
 
 use super::{BackupService, Event};
 use crate::{
-    Result,
+    BackupError, Result,
     capture::{
         ExportOptions, ExportedBase, SMALL_REQUESTS_MAX, base::BaseRequest, from_wire, view::SourceGroup,
     },
     plan::{
-        HistoryId, Mark,
+        HistoryId, Inventory, Mark,
         follow::{Action, FetchResult, HistoryFollower, Position},
     },
 };
 use futures::{StreamExt, TryStreamExt, stream};
-use std::mem;
+use std::{collections::BTreeMap, mem};
 
 pub(super) struct TrackedGroup {
     pub(super) source: SourceGroup,
@@ -25,6 +25,10 @@ pub(super) struct TrackedGroup {
 }
 
 impl TrackedGroup {
+    fn new(source: SourceGroup, follower: HistoryFollower, now_ms: u64) -> Self {
+        Self { source, follower, phase_seen_ms: now_ms, is_fetch_failing: false }
+    }
+
     /// Returns the progress mark to publish, or `None` for a deleted group, whose name may belong to another
     /// group by now.
     pub(super) fn live_mark(&self) -> Option<Mark> {
@@ -47,23 +51,57 @@ impl BackupService {
     /// Reconciles the tracked groups with the current catalog view.
     pub(super) fn track_groups(&mut self) {
         let (mut previous, now_ms) = (mem::take(&mut self.groups), self.view.clock.now_ms());
-        for source in &self.view.groups {
-            let mut group = previous.remove(&source.history).unwrap_or_else(|| TrackedGroup {
-                source: source.clone(),
-                follower: HistoryFollower::new(self.options.archives_log(&source.history)),
-                phase_seen_ms: now_ms,
-                is_fetch_failing: false,
+        for source in self.view.groups.clone() {
+            let group = previous.remove(&source.history).unwrap_or_else(|| {
+                let follower = HistoryFollower::new(self.options.archives_log(&source.history));
+                TrackedGroup::new(source.clone(), follower, now_ms)
             });
-            if group.source.is_deleted != source.is_deleted {
-                self.published.retire_mark(&group);
-                group.phase_seen_ms = now_ms;
-            }
-            group.source = source.clone();
-            self.groups.insert(source.history.clone(), group);
+            self.track(group, source);
         }
-        for group in previous.values() {
-            self.published.retire_mark(group);
-            self.warn_of_lost_range(group);
+        for group in previous.into_values() {
+            match self.first_range(&group.source.history) {
+                Some(range) if group.follower.has_tail(&range.follower) => {
+                    self.track_tail(group, range.source.clone());
+                }
+                _ => {
+                    self.published.retire_mark(&group);
+                    self.warn_of_lost_range(&group);
+                }
+            }
+        }
+    }
+
+    fn track(&mut self, mut group: TrackedGroup, source: SourceGroup) {
+        if group.source.is_deleted != source.is_deleted {
+            self.published.retire_mark(&group);
+            group.phase_seen_ms = self.view.clock.now_ms();
+        }
+        group.source = source;
+        self.groups.insert(group.source.history.clone(), group);
+    }
+
+    fn first_range(&self, unsharded: &HistoryId) -> Option<&TrackedGroup> {
+        self.groups.get(&unsharded.first_range()?)
+    }
+
+    /// Keeps archiving the log of a group that has been sharded, from the replicas of its first range.
+    fn track_tail(&mut self, mut group: TrackedGroup, first_range: SourceGroup) {
+        group.follower.supersede();
+        let source = SourceGroup { history: group.source.history.clone(), ..first_range };
+        self.track(group, source);
+    }
+
+    /// Tracks the archived histories of groups that were sharded while no service ran.
+    fn track_archived_tails(&mut self, inventory: &Inventory) {
+        for id in inventory.histories.keys() {
+            let Some(TrackedGroup { source: range, .. }) = self.first_range(id) else { continue };
+            // Once the range has a base, the replicas may have compacted the tail long ago, and every start
+            // would report that as a new gap.
+            if inventory.histories.get(&range.history).is_none_or(|history| history.bases.is_empty()) {
+                let source = SourceGroup { history: id.clone(), ..range.clone() };
+                let group = TrackedGroup::new(source, HistoryFollower::default(), self.view.clock.now_ms());
+                self.groups.insert(id.clone(), group);
+            }
         }
     }
 
@@ -84,8 +122,9 @@ impl BackupService {
     }
 
     pub(super) async fn resume_groups(&mut self) -> Result<()> {
+        let inventory = &self.capture.archive.inventory(&self.options.scope).await?;
+        self.track_archived_tails(inventory);
         let (archive, options) = (&self.capture.archive, &self.options);
-        let inventory = &archive.inventory(&self.options.scope).await?;
         let now_ms = self.view.clock.now_ms();
         let resumes = self.groups.iter_mut().map(|(id, group)| async move {
             if let Some(history) = inventory.histories.get(id)
@@ -95,24 +134,35 @@ impl BackupService {
                 group.follower = HistoryFollower::resume(options.archives_log(id), history, from_wire(&tip));
                 group.follower.on_check_finished(true, now_ms);
             }
-            Ok(())
+            Ok::<_, BackupError>(())
         });
-        stream::iter(resumes).buffer_unordered(SMALL_REQUESTS_MAX).try_collect().await
+        stream::iter(resumes).buffer_unordered(SMALL_REQUESTS_MAX).try_collect::<()>().await?;
+        // Supersedes the unsharded histories, or drops those that cannot be continued.
+        self.track_groups();
+        Ok(())
     }
 
     pub(super) async fn poll_groups(&mut self) -> Result<()> {
         let now_ms = self.view.clock.now_ms();
         let histories: Vec<_> = self.groups.keys().cloned().collect();
-        let cursors: Vec<_> =
-            self.groups.values().map(|group| (&group.source, group.follower.cursor())).collect();
-        let polls = self.capture.poll(&cursors, &self.holder).await;
+        // An unsharded history and its first range share one log, which must be held from the earlier cursor.
+        let mut logs = BTreeMap::new();
+        for TrackedGroup { source, follower, .. } in self.groups.values() {
+            let (_, cursor) = logs.entry(source.history.group).or_insert((source, None));
+            *cursor = follower.cursor().into_iter().chain(*cursor).min_by_key(|cursor| cursor.index);
+        }
+        let (ids, cursors): (Vec<_>, Vec<_>) = logs.into_iter().unzip();
+        let polls: BTreeMap<_, _> =
+            ids.into_iter().zip(self.capture.poll(&cursors, &self.holder).await).collect();
         // Handle finished tasks first, so that a group whose fetch ended during a slow poll can fetch again
         // without waiting for the next poll.
         while let Some(event) = self.tasks.try_join_next() {
             self.handle(event?)?;
         }
-        for (history, poll) in histories.iter().zip(&polls) {
-            let Some(group) = self.groups.get_mut(history) else { continue };
+        for history in &histories {
+            let Some((group, poll)) = self.groups.get_mut(history).zip(polls.get(&history.group)) else {
+                continue;
+            };
             let due_ms = match (group.source.is_deleted, self.options.archives_log(history)) {
                 (false, _) if !self.is_stopping => self.schedule.due_ms(now_ms),
                 // Without log archiving, only a new base preserves a deleted group's last changes.

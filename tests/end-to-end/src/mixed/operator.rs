@@ -115,7 +115,11 @@ impl MixedRun {
             }
             MoveToDisk => self.move_to_disk(tracked, random).await,
             Resize => self.resize(name, random.usize(3..=4)).await,
-            Split | Merge => self.reshard(name, action == Split, random).await,
+            Split => {
+                tracked.first_split_ms.update(|first_ms| first_ms.or(Some(now_ms())));
+                self.reshard(name, true, random).await;
+            }
+            Merge => self.reshard(name, false, random).await,
             Drain => self.drain(random).await,
             AddNode => self.add_node().await,
             Pause => self.pause(name, random).await,
@@ -172,7 +176,7 @@ impl MixedRun {
         let line = format!("group create {name} --plugin test/{}@1 {options}", plugin.name());
         let created = self.admin.ok(&format!("{line} --limit event_retention_ms=3600000")).await;
         self.admin.ok(&format!("consumer create {name} {CONSUMER}")).await;
-        tracked.identity.set((created["id"].as_u64().expect("an ID"), now_ms()));
+        tracked.set_identity(&created);
         tracked.model.replace(Model::new(tracked.keys));
     }
 

@@ -44,7 +44,7 @@ impl MixedRun {
     pub(super) async fn restore_in_place(&self, tracked: &TrackedGroup, random: &mut Rng) {
         let _exclusive = self.quiesce(tracked).await;
         let (period, report) = self.restore(tracked, tracked.name, random).await;
-        tracked.identity.set((report["id"].as_u64().expect("an ID"), now_ms()));
+        tracked.set_identity(&report);
         let values = self.check_state(tracked, tracked.name, tracked.values_in(&period)).await;
         let is_sharded = self.is_sharded(tracked.name).await;
         tracked.model.borrow_mut().rewind(&values, is_sharded);
@@ -91,19 +91,29 @@ impl MixedRun {
             assert!(source("id") >= id, "a predecessor of group {id} was restored: {report}");
             assert!(source("time_ms") <= time_ms, "the state is later than {time_ms}: {report}");
             // No write may be missing up to the requested time, except in the gaps that `--before` passes over.
-            let has_gaps = !report["ranges"].is_null() || self.has_gap(tracked).await;
-            let complete_ms = if option == "--before" && has_gaps { source("time_ms") } else { time_ms };
+            let complete_ms = match option {
+                "--before" if !report["ranges"].is_null() => source("time_ms"),
+                "--before" => self.gap_start_ms(tracked, time_ms).await.clamp(source("time_ms"), time_ms),
+                _ => time_ms,
+            };
             Ok((complete_ms..=time_ms, report))
         })
         .await
     }
 
-    /// Returns whether part of the group's log was compacted before it was archived.
-    async fn has_gap(&self, tracked: &TrackedGroup) -> bool {
+    /// Returns the time up to which an unsharded state must be complete, if it was restored for `--before time_ms`.
+    async fn gap_start_ms(&self, tracked: &TrackedGroup, time_ms: u64) -> u64 {
         let listed =
             self.admin.ok(&format!("backup list archive {} --key-file backup.key", tracked.name)).await;
-        let mut groups = listed["groups"].as_array().expect("a list").iter();
-        groups.any(|group| group["id"] == tracked.identity.get().0 && !group["ranges"][1].is_null())
+        let (histories, (id, _)) = (listed["groups"].as_array().expect("a list"), tracked.identity.get());
+        // Part of the log was compacted before it was archived.
+        if histories.iter().any(|history| history["id"] == id && !history["ranges"][1].is_null()) {
+            return 0;
+        }
+        // The time from the first split until the ranges' first bases is not covered.
+        let lacks_base =
+            histories.iter().any(|history| history["ranges"][0]["from_ms"].as_u64() > Some(time_ms));
+        tracked.first_split_ms.get().filter(|_| lacks_base).unwrap_or(time_ms)
     }
 
     /// Waits until the backup service has archived the cluster up to this time.

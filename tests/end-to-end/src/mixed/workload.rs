@@ -95,6 +95,8 @@ pub(super) struct TrackedGroup {
     pub(super) keys: &'static [&'static str],
     /// The group's ID, and when it got the name, in milliseconds since the Unix epoch.
     pub(super) identity: Cell<(u64, u64)>,
+    /// When the operator first asked to split the group that has the name now, on the same clock.
+    pub(super) first_split_ms: Cell<Option<u64>>,
     pub(super) model: RefCell<Model>,
     /// Clients hold this lock in shared mode during each operation, so locking it exclusively pauses them.
     pub(super) gate: RwLock<()>,
@@ -108,6 +110,7 @@ impl TrackedGroup {
             options,
             keys,
             identity: Cell::default(),
+            first_split_ms: Cell::default(),
             model: RefCell::default(),
             gate: RwLock::default(),
         };
@@ -118,6 +121,12 @@ impl TrackedGroup {
             new("test/typed", Plugin::Typed, "--hashed 2", &[""]),
             new("test/memory", Plugin::Counter, "", &["n"]),
         ]
+    }
+
+    /// Records that the group which a command's `report` describes has taken over the name.
+    pub(super) fn set_identity(&self, report: &Value) {
+        self.identity.set((report["id"].as_u64().expect("an ID"), now_ms()));
+        self.first_split_ms.set(None);
     }
 }
 

@@ -3,7 +3,7 @@
 use super::{
     Fixture,
     retained::{group_handle, read},
-    run::{LOG_ONLY_OPTIONS, start, stop},
+    run::{LOG_ONLY_OPTIONS, start, stop, wait_for_log},
 };
 use quorate_client::{GroupHandle, WatchStart};
 use quorate_end_to_end::{Settings, wait};
@@ -221,4 +221,66 @@ fn check_local_backup_may_be_stale(fixture: &Fixture) {
         std::fs::remove_file(file).expect("removable");
     }
     fixture.fails("backup verify ARCHIVE test/count --replay", "a restore falls back to");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn entries_that_were_not_archived_when_a_group_was_sharded_can_be_restored() {
+    let fixture = Fixture::start(1).await;
+    fixture.cluster.upload("kv").await;
+    for (name, is_split, is_restarted) in
+        [("split", true, false), ("down", true, true), ("whole", false, false)]
+    {
+        let name = &format!("test/{name}");
+        let put = async |value: &str| {
+            let group = group_handle(&fixture, name).for_key("z");
+            group.submit(format!("put z {value}")).await.expect("applied").position.time_ms
+        };
+        // After its first poll, the service polls again only when it stops.
+        let spawn = async |text| {
+            let service =
+                fixture.spawn(&format!("backup run ARCHIVE {name} {LOG_ONLY_OPTIONS} --poll-interval 5min"));
+            wait_for_log(&service, text, 1).await;
+            service
+        };
+        fixture.ok(&format!("group create {name} --plugin test/kv@1"));
+        let mut service = Some(spawn("archived a base").await);
+        if let Some(service) = service.take_if(|_| is_restarted) {
+            stop(service).await;
+        }
+
+        let unsharded_ms = put("unsharded").await;
+        fixture.ok(&format!("group shard {name} --fixed"));
+        let sharded_ms = put("sharded").await;
+        fixture.ok(&if is_split {
+            format!("group split {name} --at m")
+        } else {
+            format!("group ranges {name}")
+        });
+        let last_ms = put("last").await;
+        stop(match service {
+            Some(service) => service,
+            None => spawn("backing up").await,
+        })
+        .await;
+
+        let check = |option: &str, value: &str, warns: bool| {
+            let report =
+                fixture.json(&format!("backup restore ARCHIVE {name} {option} --as test/copy --replace"));
+            assert_eq!(fixture.ok("query test/copy --key z 'get z'"), value, "{name} {option}");
+            assert_eq!(report.to_string().contains("quorate group shard"), warns, "{option}: {report}");
+        };
+        for option in ["--before", "--at"] {
+            check(&format!("{option} {}", format_time(unsharded_ms)), "unsharded", false);
+            check(&format!("{option} {}", format_time(sharded_ms)), "sharded", true);
+        }
+        // This time is after the split, but before the new range's base.
+        check(&format!("--before {}", format_time(last_ms - 1)), "sharded", true);
+        fixture.ok("group shard test/copy --fixed");
+        fixture.ok("group split test/copy --at m");
+        assert_eq!(fixture.ok("query test/copy --key z 'get z'"), "sharded", "the warning's remedy works");
+
+        check("", "last", false);
+        assert_eq!(ranges(&fixture, "test/copy").len(), 1 + usize::from(is_split), "{name}");
+    }
+    fixture.ok("backup verify ARCHIVE --replay");
 }
