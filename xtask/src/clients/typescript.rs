@@ -1,7 +1,7 @@
 //! The TypeScript client: an npm package, tested in Node.js and in Chromium.
 
-mod restate;
 mod sdk;
+mod services;
 
 use super::{
     Client, Language, Server,
@@ -82,7 +82,7 @@ fn check(workspace: &Workspace) -> Result<()> {
     let source = build(workspace)?;
     workspace.run_if_changed("lint", &["."], || cargo::run(&mut npm(&source, &["run", "lint"])))?;
     sdk::check(workspace)?;
-    restate::check(workspace)
+    services::check(workspace)
 }
 
 /// Writes the library's package to an existing directory.

@@ -49,7 +49,10 @@ const SUITES: &[Suite] = &[
     any_tier(&[(CLIENTS, &[])], &[RustClient, Files(&["tests/clients"])]),
     any_tier(&[(CLIENTS, &["quickstarts"])], &[Files(&["client", "docs/libraries.md"])]),
     any_tier(&[(COMPATIBILITY, &[])], &[Files(&["tests/compatibility", "guest-sdk"])]),
-    any_tier(&[(CONFORMANCE, &[])], &[Plugins("rust"), Files(&["tests/conformance", "tests/typed"])]),
+    any_tier(
+        &[(CONFORMANCE, &[])],
+        &[Plugins("rust"), Files(&["tests/conformance", "tests/typed", "benchmarks/tpcb"])],
+    ),
     any_tier(&[(EXECUTION, &[])], &[Files(&["tests/execution"])]),
     any_tier(
         &[(TOOLCHAIN, &[])],
@@ -113,7 +116,13 @@ const SUITES: &[Suite] = &[
         &[
             Client("typescript"),
             Browser,
-            Files(&["guest-sdk/js", "examples", "docs/tutorial.md", "benchmarks/peers/transfers"]),
+            Files(&[
+                "guest-sdk/js",
+                "examples",
+                "docs/tutorial.md",
+                "benchmarks/peers/transfers",
+                "benchmarks/tpcb",
+            ]),
         ],
     ),
     second_tier(
@@ -184,6 +193,7 @@ const SUITES: &[Suite] = &[
             Tools("rust"),
             Files(&["plugins", "examples/plugins", "guest-sdk", "tests/support/plugins", "tests/typed"]),
             Files(&[
+                "benchmarks/tpcb/rust",
                 "docs/plugins/typed-rust.md",
                 "Cargo.toml",
                 "xtask/src/cargo.rs",

@@ -44,6 +44,12 @@ pub(super) async fn compare(
             print_progress(&format!("{}, round {number} of {}: {round}", plan.name, arguments.rounds));
             rounds.push(round);
         }
+        if plan.config.tpcb.is_some() {
+            // These generators check the stored data when their input ends.
+            for generator in pair.generators {
+                generator.finish().await?;
+            }
+        }
         comparisons.push(Comparison {
             scenario: plan.name.clone(),
             title: plan.title.clone(),

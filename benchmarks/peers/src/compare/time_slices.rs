@@ -7,25 +7,36 @@
 
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};
-use std::{convert::Infallible, time::Duration};
+use std::{convert::Infallible, fs, time::Duration};
 use tokio::time::interval;
 
 /// How long one system runs before the other resumes. It is far below every system's election timeout. Two
 /// seconds are a whole number of pairs of slices, so each system runs for exactly half of a workload.
 const TIME_SLICE: Duration = Duration::from_millis(200);
 
-/// A guard that keeps processes suspended until it is dropped.
+/// A guard that keeps processes and their children suspended until it is dropped.
 struct Suspended(Vec<Pid>);
 
 impl Suspended {
     fn new(processes: &[u32]) -> Result<Self> {
         let mut suspended = Self(Vec::new());
         for process in processes {
-            let process = Pid::from_raw(i32::try_from(*process)?).context("invalid process ID 0")?;
-            kill_process(process, Signal::STOP).context("a process has exited")?;
-            suspended.0.push(process);
+            suspended.add(*process)?;
+            // PostgreSQL has one child for each connection, so the children change, and any may exit.
+            let children = fs::read_to_string(format!("/proc/{process}/task/{process}/children"))
+                .context("cannot list the children of a process")?;
+            for child in children.split_whitespace() {
+                let _ = suspended.add(child.parse()?);
+            }
         }
         Ok(suspended)
+    }
+
+    fn add(&mut self, process: u32) -> Result<()> {
+        let process = Pid::from_raw(i32::try_from(process)?).context("invalid process ID 0")?;
+        kill_process(process, Signal::STOP).context("a process has exited")?;
+        self.0.push(process);
+        Ok(())
     }
 }
 
@@ -64,8 +75,11 @@ async fn alternate(mut systems: [&[u32]; 2]) -> Result<Infallible> {
 mod tests {
     use super::*;
     use quorate_cluster::wait::{WAIT_TIMEOUT, until};
-    use std::{fs, future::pending, process::Stdio};
-    use tokio::process::{Child, Command};
+    use std::{future::pending, process::Stdio};
+    use tokio::{
+        io::{AsyncBufReadExt, BufReader},
+        process::{Child, Command},
+    };
 
     /// Spawns a process that runs until its `Child` is dropped, and returns it with its PID.
     fn spawn_process() -> (Child, u32) {
@@ -104,6 +118,19 @@ mod tests {
         };
         alternate_during([&all[..2], &all[2..]], observe).await.expect("the systems alternate");
         wait_until_stopped(all, [false; 4]).await.expect("all processes resume");
+    }
+
+    #[tokio::test]
+    async fn children_are_suspended_with_their_parent() -> Result<()> {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", "sh -c 'echo $$; exec cat'; exit"]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut parent = shell.kill_on_drop(true).spawn()?;
+        let mut lines = BufReader::new(parent.stdout.take().context("no output")?).lines();
+        let both = [parent.id().context("no PID")?, lines.next_line().await?.context("no line")?.parse()?];
+        let suspended = Suspended::new(&both[..1])?;
+        wait_until_stopped(both, [true; 2]).await?;
+        drop(suspended);
+        wait_until_stopped(both, [false; 2]).await
     }
 
     #[tokio::test]

@@ -33,6 +33,17 @@ pub(super) trait Store: Clone + Send + Sync + 'static {
     /// Executes one operation, and returns whether it succeeded.
     fn execute(&self, caller: usize, operation: Operation, key: usize) -> impl Future<Output = bool> + Send;
 
+    /// Runs a closed loop, unless the system brings its own load generator.
+    async fn callers(
+        &self,
+        operation: Operation,
+        callers: usize,
+        period: Period,
+        random: Rng,
+    ) -> Result<Tally> {
+        Ok(run_closed_loop(self, operation, callers, period, random).await)
+    }
+
     /// Keeps this many puts in flight: with concurrent callers, unless the protocol has a pipeline.
     fn pipeline(&self, puts: usize, period: Period) -> impl Future<Output = Tally> + Send {
         run_closed_loop(self, Operation::Put, puts, period, Rng::with_seed(0))
@@ -51,9 +62,7 @@ pub(super) async fn run<S: Store>(seed: u64, connect: impl AsyncFn() -> Result<S
         let (store, random) = (&connect().await?, random.fork());
         let period = Period::after_lead_in(seconds);
         let tally = match load.arrival {
-            Arrival::Callers(callers) => {
-                run_closed_loop(store, load.operation, callers, period, random).await
-            }
+            Arrival::Callers(callers) => store.callers(load.operation, callers, period, random).await?,
             Arrival::Pipeline(puts) => store.pipeline(puts, period).await,
             Arrival::Rate(rate) => run_open_loop(store, load.operation, rate, period, random).await,
             Arrival::Poisson(rate) => run_poisson(store, load.operation, rate, period, random).await,
@@ -78,7 +87,7 @@ async fn fill<S: Store>(store: &S) -> Result<()> {
 }
 
 /// Runs a closed loop, in which each caller waits for a response before it sends its next operation.
-async fn run_closed_loop<S: Store>(
+pub(super) async fn run_closed_loop<S: Store>(
     store: &S,
     operation: Operation,
     callers: usize,

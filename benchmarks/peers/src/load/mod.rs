@@ -3,6 +3,8 @@
 //!
 //! `java/load/` and `go/dragonboat/` do the same for clients in those languages.
 
+pub(crate) mod tpcb;
+
 mod counters;
 mod dataset;
 mod direct;
@@ -22,7 +24,7 @@ pub(crate) use spec::{Arrival, Load, Operation, TimedLoad};
 pub(crate) use tally::LEAD_IN;
 pub(crate) use transfers::Workload;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use clap::{Args, ValueEnum};
 
 /// The number of keys or counters, unless a scenario draws random keys.
@@ -45,6 +47,10 @@ pub(crate) enum Protocol {
     Typed,
     /// One HTTP/1.1 request per call of Restate's counter, to the nodes in rotation
     Restate,
+    /// One HTTP/1.1 request per method call, to the Node.js backend
+    Backend,
+    /// pgbench's prepared statements, to PostgreSQL's primary
+    Pgbench,
 }
 
 #[derive(Args)]
@@ -65,6 +71,8 @@ pub(crate) struct Arguments {
     idempotency_keys: bool,
     #[arg(long, value_enum)]
     workload: Option<Workload>,
+    #[arg(long, value_enum)]
+    tpcb: Option<tpcb::PageMethod>,
     /// Comma-separated node addresses
     addresses: String,
     value_bytes: usize,
@@ -76,6 +84,9 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
         *arguments;
     if let Some(workload) = arguments.workload {
         return transfers::run(protocol, &addresses, workload, seed).await;
+    }
+    if let Some(page) = arguments.tpcb {
+        return tpcb::run(protocol, &addresses, page, seed).await;
     }
     let dataset = Dataset { random_keys, ranges: arguments.ranges, value_bytes };
     match protocol {
@@ -102,5 +113,6 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
         Protocol::Restate => {
             generator::run(seed, async || Ok(counters::Counters::restate(&addresses, idempotency_keys))).await
         }
+        Protocol::Backend | Protocol::Pgbench => bail!("PostgreSQL needs --tpcb"),
     }
 }

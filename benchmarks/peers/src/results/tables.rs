@@ -68,6 +68,7 @@ pub(super) fn full_report(results: &Results) -> String {
 pub(super) fn section(results: &Results, section: Section) -> String {
     let in_section = Vec::from_iter(results.comparisons.iter().filter(|entry| entry.section == section));
     match section {
+        Section::Transactions => rows(in_section, 2, &[WORKLOAD, OTHER, RATIO, THROUGHPUT, P50, P99]),
         Section::Typed => rows(in_section, 1, &[WORKLOAD, RATIO, THROUGHPUT, P50, P99]),
         Section::Rewinding => rows(in_section, 1, &[WORKLOAD, RATIO, P50]),
         Section::Basic => ratio_matrix(&in_section),

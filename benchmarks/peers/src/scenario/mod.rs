@@ -26,6 +26,7 @@ const KEY_VALUE_PEERS: &[System] = &[System::Etcd, System::Sofajraft, System::Rh
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Section {
+    Transactions,
     Typed,
     Rewinding,
     Basic,
@@ -34,11 +35,12 @@ pub(crate) enum Section {
 }
 
 impl Section {
-    pub(crate) const ALL: [Self; 5] =
-        [Self::Typed, Self::Rewinding, Self::Basic, Self::Demanding, Self::Distant];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Transactions, Self::Typed, Self::Rewinding, Self::Basic, Self::Demanding, Self::Distant];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
+            Self::Transactions => "transactions",
             Self::Typed => "typed",
             Self::Rewinding => "rewinding",
             Self::Basic => "basic",

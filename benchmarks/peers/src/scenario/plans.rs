@@ -7,12 +7,13 @@ use crate::{
         Load,
         Operation::{Linearizable, Local, Mixed, Put},
         Protocol::{self, Http, Typed, Unary},
+        tpcb::PageMethod::{Lines, Statement},
     },
     systems::{
         BenchConfig,
         Language::{Go, Python, Rust, TypeScript},
         Setup,
-        System::{self, Dragonboat, Etcd, Quorate, Restate, Rheakv, Sofajraft},
+        System::{self, Backend, Dragonboat, Etcd, Postgres, Quorate, Restate, Rheakv, Sofajraft},
     },
 };
 use std::time::Duration;
@@ -30,7 +31,8 @@ const ROUND_TRIP: Duration = Duration::from_millis(30);
 /// The latency scenarios come first, because removing a large cluster can stall a virtual machine long enough
 /// to dominate their p99.
 pub(super) fn all(base: &BenchConfig) -> Vec<Plan> {
-    let sections = [distant(base), typed(base), rewinding(base), basic(base), demanding(base)];
+    let sections =
+        [distant(base), typed(base), rewinding(base), basic(base), demanding(base), transactions(base)];
     let mut plans: Vec<Plan> = sections.into_iter().flatten().collect();
     // With a common seed, a scenario would read the keys that the previous one left in the caches.
     (0..).zip(&mut plans).for_each(|(seed, plan)| plan.config.seed = seed);
@@ -55,6 +57,28 @@ fn plans<const N: usize>(
 
 fn template(base: &BenchConfig, setup: Setup) -> BenchConfig {
     BenchConfig { protocol: Typed, setup, ..base.clone() }
+}
+
+/// The pages come last, so that they read from a table that the transactions have filled.
+fn transactions(base: &BenchConfig) -> Vec<Plan> {
+    let loads = [
+        ("transact-1", "transaction, 1 caller", Load::new(Put, Callers(1)), Statement),
+        ("transact", "transaction, 64 callers", Load::new(Put, Callers(64)), Statement),
+        ("page", "page, unchanged", Load::new(Linearizable, Callers(16)), Statement),
+        ("page-mapped", "page, mapped", Load::new(Linearizable, Callers(16)), Lines),
+    ];
+    let in_language = |(language, title): (_, &str)| {
+        let config = template(base, Setup { template: Some(language), is_tpcb: true, ..Setup::default() });
+        loads.map(|(name, load_title, load, page)| Plan {
+            name: format!("{}-{name}", title.to_lowercase()),
+            title: format!("{title}: {load_title}"),
+            section: Section::Transactions,
+            load,
+            config: BenchConfig { tpcb: Some(page), ..config.clone() },
+            peers: &[Backend, Postgres],
+        })
+    };
+    [(TypeScript, "TypeScript"), (Rust, "Rust")].into_iter().flat_map(in_language).collect()
 }
 
 fn typed(base: &BenchConfig) -> Vec<Plan> {
@@ -167,12 +191,15 @@ mod tests {
             "typescript,typescript-1,typescript-query",
             "put-1,put-64,put-256,read-linearizable,read-local",
             "unary,http,reads",
+            "typescript-transact-1,typescript-transact,typescript-page,typescript-page-mapped",
+            "rust-transact-1,rust-transact,rust-page,rust-page-mapped",
         ]));
     }
 
     #[test]
     fn compared_systems_run_the_same_operations_as_quorate() {
-        for plan in all(&BenchConfig::default()).iter().filter(|plan| plan.section != Section::Typed) {
+        let is_key_value = |plan: &&Plan| ![Section::Typed, Section::Transactions].contains(&plan.section);
+        for plan in all(&BenchConfig::default()).iter().filter(is_key_value) {
             let is_same =
                 |peer: &System| peer.supports(plan.load) && peer.nearest_supported(plan.load) == plan.load;
             assert!(plan.peers.iter().all(is_same), "{}", plan.name);

@@ -1,7 +1,7 @@
 //! The configuration of a system's nodes and of its load generator.
 
 use super::Language;
-use crate::load::{Dataset, Protocol, Workload};
+use crate::load::{Dataset, Protocol, Workload, tpcb::PageMethod};
 use clap::{Args, value_parser};
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
@@ -29,6 +29,9 @@ pub(crate) struct BenchConfig {
     /// Selects the load of `bench messages`.
     #[arg(skip)]
     pub(crate) workload: Option<Workload>,
+    /// Selects the load of `benchmarks/tpcb`, and the method with which it reads.
+    #[arg(skip)]
+    pub(crate) tpcb: Option<PageMethod>,
     /// How operations are sent to Quorate.
     #[arg(skip)]
     pub(crate) protocol: Protocol,
@@ -54,6 +57,8 @@ pub(crate) struct Setup {
     pub(crate) nodes: Option<u64>,
     /// Runs this language's typed template instead of `kv` (Quorate).
     pub(crate) template: Option<Language>,
+    /// Whether the plugin of `benchmarks/tpcb` replaces the template's source (Quorate).
+    pub(crate) is_tpcb: bool,
     /// Whether commands have idempotency keys (typed templates and Restate).
     pub(crate) has_idempotency_keys: bool,
     /// A `SECTION.KEY=VALUE` setting for the measured Quorate, but not for the other side.

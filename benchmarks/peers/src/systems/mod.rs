@@ -5,13 +5,14 @@ mod dragonboat;
 mod etcd;
 mod java;
 mod plugins;
+mod postgres;
 mod processes;
 mod proxy;
 mod quorate;
 mod restate;
 mod tools;
 
-use crate::load::{Arrival, Load, Operation};
+use crate::load::{Arrival, Load, Operation, Protocol};
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 use processes::{Processes, resident_bytes};
@@ -21,6 +22,7 @@ use std::process::Command;
 
 pub(crate) use config::{BenchConfig, Setup, parse_setting};
 pub(crate) use plugins::{Language, build_component};
+pub(crate) use postgres::program as postgres_program;
 pub(crate) use processes::Generator;
 pub(crate) use tools::{cache, source};
 
@@ -33,6 +35,10 @@ pub(crate) enum System {
     Rheakv,
     Dragonboat,
     Restate,
+    /// Node.js in front of PostgreSQL
+    Backend,
+    /// PostgreSQL under pgbench
+    Postgres,
 }
 
 /// Builds the command line of a load generator.
@@ -77,6 +83,8 @@ impl System {
             Self::Rheakv => "RheaKV",
             Self::Dragonboat => "dragonboat",
             Self::Restate => "Restate",
+            Self::Backend => "Node.js backend",
+            Self::Postgres => "PostgreSQL",
         }
     }
 
@@ -89,6 +97,11 @@ impl System {
             Self::Rheakv => java::RHEAKV.build(),
             Self::Dragonboat => dragonboat::build(),
             Self::Restate => restate::build(),
+            Self::Backend => {
+                let postgres = postgres::build()?;
+                Ok(format!("{} on PostgreSQL {postgres}", tools::node_version()?))
+            }
+            Self::Postgres => postgres::build(),
         }
     }
 
@@ -101,6 +114,8 @@ impl System {
             Self::Rheakv => java::RHEAKV.start(config),
             Self::Dragonboat => dragonboat::start(config),
             Self::Restate => restate::start().await,
+            Self::Backend => postgres::start(Protocol::Backend).await,
+            Self::Postgres => postgres::start(Protocol::Pgbench).await,
         }
     }
 
@@ -111,14 +126,14 @@ impl System {
             Self::Quorate | Self::Etcd => true,
             Self::Sofajraft | Self::Rheakv => !is_poisson,
             Self::Dragonboat => !is_poisson && !matches!(load.operation, Operation::Mixed(_)),
-            Self::Restate => false,
+            Self::Restate | Self::Backend | Self::Postgres => false,
         }
     }
 
     /// Returns whether the system runs on a JVM or on Node.js, where throughput rises until JIT compilation
     /// has finished.
     pub(crate) fn has_jit(self) -> bool {
-        matches!(self, Self::Sofajraft | Self::Rheakv | Self::Restate)
+        matches!(self, Self::Sofajraft | Self::Rheakv | Self::Restate | Self::Backend)
     }
 
     /// Replaces a kind of read that the system lacks with the next stronger one.

@@ -4,7 +4,9 @@ use super::{BenchConfig, Nodes, Proxy, RunningSystem};
 use crate::{figures::Figures, load::TimedLoad};
 use anyhow::{Context, Result, anyhow, ensure};
 use quorate_cluster::Ports;
+use rustix::process::{Pid, Signal, kill_process};
 use std::{
+    env,
     fs::{self, File},
     io::{Read, Seek},
     path::Path,
@@ -35,15 +37,21 @@ pub(crate) struct Processes {
     children: Vec<(String, Child)>,
     ports: Ports,
     directory: TempDir,
+    stop_signal: Signal,
 }
 
 impl Processes {
+    /// Creates an empty set, whose directories will be below `parent`.
+    pub(super) fn new(parent: &Path, stop_signal: Signal) -> Result<Self> {
+        let directory = TempDir::with_prefix_in("quorate-peers-", parent)
+            .context("cannot create a temporary directory")?;
+        let ports = Ports::claim().context("no free ports are left on 127.0.0.1")?;
+        Ok(Self { children: Vec::new(), ports, directory, stop_signal })
+    }
+
     /// Starts three nodes. `command` receives a node's number, from 1, and the path of its data directory.
     pub(super) fn start(command: impl Fn(&Ports, u64, &Path) -> Result<Command>) -> Result<Self> {
-        let directory =
-            TempDir::with_prefix("quorate-peers-").context("cannot create a temporary directory")?;
-        let ports = Ports::claim().context("no free ports are left on 127.0.0.1")?;
-        let mut started = Self { children: Vec::new(), ports, directory };
+        let mut started = Self::new(&env::temp_dir(), Signal::KILL)?;
         for number in 1..=NODES {
             started.spawn(format!("node-{number}"), |ports, data| command(ports, number, data))?;
         }
@@ -71,6 +79,10 @@ impl Processes {
         &self.ports
     }
 
+    pub(super) fn directory(&self) -> &Path {
+        self.directory.path()
+    }
+
     pub(super) fn processes(&self) -> Vec<u32> {
         self.children.iter().map(|(_, child)| child.id()).collect()
     }
@@ -87,12 +99,20 @@ impl Processes {
 
 impl Drop for Processes {
     fn drop(&mut self) {
-        for (_, child) in &mut self.children {
+        // Clients were started last, and stop before their servers.
+        for (_, child) in self.children.iter_mut().rev() {
             // The process may have exited already.
-            let _ = child.kill();
+            let _ = kill_process(Pid::from_child(child), self.stop_signal);
             let _ = child.wait();
         }
     }
+}
+
+/// Returns a command whose process is killed if this program exits first.
+pub(super) fn with_parent_death_signal(program: &Path) -> Command {
+    let mut command = Command::new("setpriv");
+    command.arg("--pdeathsig=KILL").arg(program);
+    command
 }
 
 /// Returns the resident set size of a process.
@@ -188,7 +208,7 @@ impl Generator<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+    use rustix::process::{WaitId, WaitIdOptions, waitid};
 
     #[test]
     fn resident_bytes_of_running_process_is_positive() {

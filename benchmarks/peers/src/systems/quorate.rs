@@ -1,7 +1,7 @@
 //! Starts a Quorate cluster that runs the `kv` plugin, a typed plugin template or a given component.
 
 use super::{BenchConfig, Nodes, Proxy, RunningSystem, plugins, processes::NODES, tools};
-use crate::load::{Protocol, group, submit_all};
+use crate::load::{Protocol, group, submit_all, tpcb};
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -51,7 +51,7 @@ pub(super) async fn start(config: &BenchConfig) -> Result<RunningSystem> {
     let binary = config.binary.clone().map_or_else(|| tools::path_from_env("QUORATE_BINARY"), Ok)?;
     let component = match &config.component {
         Some(file) => fs::read(file).with_context(|| format!("cannot read {}", file.display()))?,
-        None => plugins::component(&binary, config.setup.template)?,
+        None => plugins::component(&binary, config.setup)?,
     };
     let mut cluster = Cluster::prepare("peers", &binary, &settings)?;
     for id in 1..=settings.nodes {
@@ -72,6 +72,9 @@ pub(super) async fn start(config: &BenchConfig) -> Result<RunningSystem> {
     creates.buffer_unordered(CREATES_IN_FLIGHT).try_collect::<()>().await?;
     if config.setup.template.is_some() || config.component.is_some() {
         wait_until_compiled(&cluster).await?;
+    }
+    if config.setup.is_tpcb {
+        tpcb::preload(&client).await?;
     }
     if config.setup.preload {
         let dataset = config.dataset();
@@ -147,6 +150,8 @@ pub(super) fn rust_generator_command(
     load.args(config.setup.has_idempotency_keys.then_some("--idempotency-keys"));
     let workload = config.workload.and_then(|workload| workload.to_possible_value());
     load.args(workload.map(|workload| format!("--workload={}", workload.get_name())));
+    let page = config.tpcb.and_then(|page| page.to_possible_value());
+    load.args(page.map(|page| format!("--tpcb={}", page.get_name())));
     let protocol = protocol.to_possible_value().context("the protocol has no name")?;
     load.args([protocol.get_name(), addresses, &config.value_bytes.to_string()]);
     Ok(load)

@@ -2,14 +2,11 @@
 
 use super::{
     BenchConfig, Nodes, RunningSystem,
-    processes::{NODES, Processes, addresses},
+    processes::{NODES, Processes, addresses, with_parent_death_signal},
     quorate::rust_generator_command,
-    tools,
+    tools::{self, port},
 };
-use crate::{
-    figures::print_progress,
-    load::{Pool, Protocol},
-};
+use crate::load::{Pool, Protocol};
 use anyhow::{Context, Result};
 use hyper::Request;
 use quorate_cluster::{
@@ -19,9 +16,7 @@ use quorate_cluster::{
 use serde_json::{Value, json};
 use std::{
     fs,
-    net::SocketAddr,
     path::{Path, PathBuf},
-    process::Command,
 };
 
 /// The index of the first peer port. The client ports come first.
@@ -31,7 +26,6 @@ const FIRST_ADMIN_PORT: u64 = FIRST_PEER_PORT + NODES;
 
 const SOURCES: [&str; 4] = ["package.json", "package-lock.json", "tsconfig.json", "counter.ts"];
 const SERVER_PACKAGE: &str = "node_modules/@restatedev/restate-server-linux-x64";
-const REMEDY: &str = "install Node.js 20 or newer, with npm";
 
 fn installation() -> Result<PathBuf> {
     Ok(tools::cache()?.join("restate"))
@@ -39,21 +33,9 @@ fn installation() -> Result<PathBuf> {
 
 /// Installs the server, compiles the counter, and returns the server's version.
 pub(super) fn build() -> Result<String> {
-    let (source, directory) = (tools::source("restate"), installation()?);
-    let (compiled, server) = (directory.join("build/counter.js"), directory.join(SERVER_PACKAGE));
-    let is_copied = |file: &&str| fs::read(source.join(file)).ok() == fs::read(directory.join(file)).ok();
-    if !(compiled.exists() && server.exists() && SOURCES.iter().all(is_copied)) {
-        print_progress("installing Restate");
-        fs::remove_dir_all(&directory).ok();
-        fs::create_dir_all(&directory).with_context(|| format!("cannot create {}", directory.display()))?;
-        for file in SOURCES {
-            fs::copy(source.join(file), directory.join(file))
-                .with_context(|| format!("cannot copy {file}"))?;
-        }
-        for arguments in [&["ci", "--ignore-scripts", "--no-audit", "--no-fund"][..], &["run", "build"]] {
-            tools::run(Command::new("npm").current_dir(&directory).args(arguments), REMEDY)?;
-        }
-    }
+    let directory = installation()?;
+    tools::build_npm("restate", &SOURCES, &directory, &["build/counter.js", SERVER_PACKAGE])?;
+    let server = directory.join(SERVER_PACKAGE);
     let package = fs::read(server.join("package.json")).context("Restate's server needs Linux on x86-64")?;
     let package: Value = serde_json::from_slice(&package)?;
     Ok(package["version"].as_str().context("Restate's package has no version")?.to_owned())
@@ -65,7 +47,7 @@ pub(super) async fn start() -> Result<RunningSystem> {
         let file = data.with_file_name("restate.toml");
         fs::write(&file, configuration(ports, number, data)?).context("cannot write a configuration file")?;
         let mut command =
-            command_with_parent_death_signal(&directory.join(SERVER_PACKAGE).join("bin/restate-server"));
+            with_parent_death_signal(&directory.join(SERVER_PACKAGE).join("bin/restate-server"));
         // Keeps Restate's AWS Lambda client from looking for credentials.
         command.env("AWS_EC2_METADATA_DISABLED", "true").args(["--no-logo", "--config-file"]).arg(file);
         Ok(command)
@@ -74,7 +56,7 @@ pub(super) async fn start() -> Result<RunningSystem> {
     let service_ports = Ports::claim().context("no free ports are left on 127.0.0.1")?;
     let arguments = [port(&service_ports, 1)?, port(&service_ports, 2)?].map(|port| port.to_string());
     processes.spawn("service".to_owned(), |_, _| {
-        let mut command = command_with_parent_death_signal(Path::new("node"));
+        let mut command = with_parent_death_signal(Path::new("node"));
         command.arg(directory.join("build/counter.js")).args(arguments);
         // By default, the SDK logs every invocation.
         command.env("RESTATE_LOGGING", "WARN").env("NODE_ENV", "production");
@@ -94,16 +76,6 @@ pub(super) async fn start() -> Result<RunningSystem> {
         rust_generator_command(Protocol::Restate, addresses, config)
     };
     Ok(RunningSystem::new(Nodes::Peer(processes), load))
-}
-
-fn command_with_parent_death_signal(program: &Path) -> Command {
-    let mut command = Command::new("setpriv");
-    command.arg("--pdeathsig=KILL").arg(program);
-    command
-}
-
-fn port(ports: &Ports, index: u64) -> Result<u16> {
-    Ok(ports.address(index).parse::<SocketAddr>()?.port())
 }
 
 /// Returns a node's configuration. A write is synced on two of three nodes, as in the other systems. On two

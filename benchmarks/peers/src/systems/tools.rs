@@ -2,12 +2,16 @@
 
 use crate::figures::print_progress;
 use anyhow::{Context, Result, bail};
+use quorate_cluster::Ports;
 use std::{
-    env,
+    env, fs,
     io::ErrorKind,
+    net::SocketAddr,
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
+
+const NODE_REMEDY: &str = "install Node.js 20 or newer, with npm";
 
 /// Returns the cache directory for downloads and build outputs.
 pub(crate) fn cache() -> Result<PathBuf> {
@@ -38,6 +42,34 @@ pub(super) fn run(command: &mut Command, remedy: &str) -> Result<String> {
         bail!("{program} failed with {}: see its output", output.status);
     }
     Ok(stdout)
+}
+
+pub(super) fn port(ports: &Ports, index: u64) -> Result<u16> {
+    Ok(ports.address(index).parse::<SocketAddr>()?.port())
+}
+
+/// Copies the `files` of an npm package to `directory`, and installs and builds it there, unless they are unchanged
+/// and all `outputs` exist.
+pub(super) fn build_npm(package: &str, files: &[&str], directory: &Path, outputs: &[&str]) -> Result<()> {
+    let source = source(package);
+    let is_copied = |file: &&str| fs::read(source.join(file)).ok() == fs::read(directory.join(file)).ok();
+    if outputs.iter().all(|output| directory.join(output).exists()) && files.iter().all(is_copied) {
+        return Ok(());
+    }
+    print_progress(&format!("installing {package}"));
+    fs::remove_dir_all(directory).ok();
+    fs::create_dir_all(directory).with_context(|| format!("cannot create {}", directory.display()))?;
+    for file in files {
+        fs::copy(source.join(file), directory.join(file)).with_context(|| format!("cannot copy {file}"))?;
+    }
+    for arguments in [&["ci", "--ignore-scripts", "--no-audit", "--no-fund"][..], &["run", "build"]] {
+        run(Command::new("npm").current_dir(directory).args(arguments), NODE_REMEDY)?;
+    }
+    Ok(())
+}
+
+pub(super) fn node_version() -> Result<String> {
+    run(Command::new("node").arg("--version"), NODE_REMEDY)
 }
 
 /// Returns a `go` command that runs in a directory of this package, and downloads modules to the cache.

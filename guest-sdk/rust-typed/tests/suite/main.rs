@@ -20,7 +20,10 @@ fn template_lock_file_has_same_dependency_versions_as_tested_cargo_lock() {
     };
     assert_eq!(
         packages(include_str!("../../template/lock.toml"), &["\"NAME\""]),
-        packages(include_str!("../../Cargo.lock"), &["\"careless", "\"probe-rust\"", "\"user-counters\""]),
+        packages(
+            include_str!("../../Cargo.lock"),
+            &["\"careless", "\"probe-rust\"", "\"tpcb-rust\"", "\"user-counters\""]
+        ),
         "copy the changed packages from Cargo.lock to template/lock.toml"
     );
 }
