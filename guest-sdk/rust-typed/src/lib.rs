@@ -8,6 +8,7 @@
 #![expect(clippy::test_attr_in_doctest, reason = "the example is the template, whose test runs elsewhere")]
 
 mod access;
+mod compact;
 mod context;
 mod decode;
 mod definition;

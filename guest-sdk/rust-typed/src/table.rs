@@ -1,7 +1,7 @@
 //! Typed tables: reading and writing rows.
 
 use crate::{
-    AsKey, Context, Data, IndexError, Key, Page, PageRequest, Scan, View, decode,
+    AsKey, Context, Data, IndexError, Key, Page, PageRequest, Scan, View, compact, decode,
     definition::{TableDefinition, checked_name},
     describe::schema,
     index::maintenance::Maintenance,
@@ -104,7 +104,7 @@ pub(crate) fn read_key<K: Key>(table: &str, encoded_key: &[u8]) -> K {
 
 pub(crate) fn read<K: Key, V: DeserializeOwned>(table: &str, encoded_key: &[u8], row: &[u8]) -> (K, V) {
     let key = read_key(table, encoded_key);
-    match wire::parse(row).and_then(|json| decode::lenient(&json)) {
+    match compact::read(row).map_or_else(|| wire::parse(row).and_then(|json| decode::lenient(&json)), Ok) {
         Ok(row) => (key, row),
         Err(error) => panic!("the row {key:?} in table {table} does not fit its type ({error}); {REMEDY}"),
     }
@@ -119,9 +119,14 @@ pub(crate) fn write(
     stored: &[u8],
     row: &impl Data,
 ) -> Result<(), IndexError> {
+    let is_indexed = maintenance.covers(table);
+    if !is_indexed && let Some(bytes) = compact::write(row) {
+        store.put(stored, bytes);
+        return Ok(());
+    }
     let json = wire::encode(row, "row");
     let bytes = wire::to_storable_bytes(&json);
-    if maintenance.covers(table) {
+    if is_indexed {
         maintenance.update(store, table, stored, Some(&json))?;
     }
     store.put(stored, bytes);

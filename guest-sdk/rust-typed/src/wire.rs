@@ -1,7 +1,7 @@
 //! Encodes and decodes the JSON of requests, replies and rejections.
 
 use crate::{
-    Data, Plugin, Rejections,
+    Data, Plugin, Rejections, compact,
     decode::{self, ValidationError},
     definition::Answer,
     raw,
@@ -159,7 +159,10 @@ pub fn reply<T: Serialize>(result: T) -> Answer {
         !type_name::<T>().starts_with("core::result::Result<"),
         "write the method's return type as `Result`"
     );
-    Ok(to_bytes(&encode(&result, "result")).into())
+    match compact::write(&result) {
+        Some(json) => Ok(json.into()),
+        None => Ok(to_bytes(&encode(&result, "result")).into()),
+    }
 }
 
 #[doc(hidden)]

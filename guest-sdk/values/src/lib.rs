@@ -15,9 +15,12 @@ pub use self::{
     time::Time,
 };
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
+use serde::{
+    Deserialize, Deserializer, Serialize, Serializer,
+    de::{Error, Visitor},
+};
 use serde_json::Value;
-use std::fmt;
+use std::{fmt, marker::PhantomData, str::FromStr};
 
 /// A conversion failed. The message describes the valid values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,23 +34,60 @@ impl fmt::Display for InvalidValue {
 
 impl std::error::Error for InvalidValue {}
 
-/// Implements the JSON form of a type with its `Display` and `FromStr`.
-macro_rules! json_string {
-    ($name:ident, $keyword:literal: $format:literal, accepts_integer: $accepts_integer:literal) => {
+/// Parses a value's text. It also takes an integer for the text if `ACCEPTS_INTEGER` is set.
+struct TextVisitor<T, const ACCEPTS_INTEGER: bool>(InvalidValue, PhantomData<T>);
+
+impl<T: FromStr<Err = InvalidValue>, const ACCEPTS_INTEGER: bool> TextVisitor<T, ACCEPTS_INTEGER> {
+    fn visit_number<E: Error>(self, number: impl Into<Value>) -> Result<T, E> {
+        let integer = safe_integer(&number.into()).filter(|_| ACCEPTS_INTEGER);
+        integer.ok_or(self.0).and_then(|integer| integer.to_string().parse()).map_err(E::custom)
+    }
+}
+
+impl<T: FromStr<Err = InvalidValue>, const ACCEPTS_INTEGER: bool> Visitor<'_>
+    for TextVisitor<T, ACCEPTS_INTEGER>
+{
+    type Value = T;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.0.0)
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<T, E> {
+        text.parse().map_err(E::custom)
+    }
+
+    fn visit_i64<E: Error>(self, number: i64) -> Result<T, E> {
+        self.visit_number(number)
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<T, E> {
+        self.visit_number(number)
+    }
+
+    fn visit_f64<E: Error>(self, number: f64) -> Result<T, E> {
+        self.visit_number(number)
+    }
+}
+
+macro_rules! serialize_with_display {
+    ($($name:ident)*) => {$(
         impl Serialize for $name {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 serializer.collect_str(self)
             }
         }
+    )*};
+}
 
+serialize_with_display!(Int64 Uint64 Decimal Bytes);
+
+/// Implements the reading of a type's JSON form with its `FromStr`, and its schema.
+macro_rules! json_string {
+    ($name:ident, $keyword:literal: $format:literal, accepts_integer: $accepts_integer:literal) => {
         impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                let text = match Value::deserialize(deserializer)? {
-                    Value::String(text) => Some(text),
-                    other if $accepts_integer => safe_integer(&other).map(|integer| integer.to_string()),
-                    _ => None,
-                };
-                text.ok_or(Self::INVALID).and_then(|text| text.parse()).map_err(Error::custom)
+                deserializer.deserialize_any(TextVisitor::<_, $accepts_integer>(Self::INVALID, PhantomData))
             }
         }
 

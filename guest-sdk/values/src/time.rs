@@ -2,6 +2,7 @@
 //! library.
 
 use crate::{InvalidValue, is_digits};
+use serde::{Serialize, Serializer};
 use std::{
     fmt,
     ops::{Add, Range, Sub},
@@ -10,6 +11,9 @@ use std::{
 };
 
 const DAY_MS: i64 = 86_400_000;
+const MARCH_0000_TO_EPOCH_DAYS: i64 = 719_468;
+/// The form in which times are written.
+const WRITTEN: [u8; 24] = *b"0000-00-00T00:00:00.000Z";
 const VALID_MS: Range<i64> = first_day(1, 1) * DAY_MS..first_day(10_000, 1) * DAY_MS;
 
 /// An instant in the years 0001 to 9999, with millisecond precision. Its text form is RFC 3339.
@@ -50,7 +54,6 @@ impl Time {
 /// Returns the number of days from the Unix epoch to the start of a month. Month 13 is January of the next
 /// year.
 const fn first_day(year: i64, month: i64) -> i64 {
-    const MARCH_0000_TO_EPOCH_DAYS: i64 = 719_468;
     // Counting years from March puts the leap day last.
     let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
     year * 365 + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 - MARCH_0000_TO_EPOCH_DAYS
@@ -89,25 +92,70 @@ fn parse(text: &str) -> Option<Time> {
     Time::from_unix_ms(days * DAY_MS + seconds * 1000 + ms)
 }
 
+/// Parses the form in which times are written, by position. `None` does not prove that the text is invalid.
+fn parse_written(text: &[u8; 24]) -> Option<Time> {
+    let digit = |at: usize| Some(text[at].wrapping_sub(b'0')).filter(|digit| *digit < 10).map(i64::from);
+    let pair = |at: usize| Some(digit(at)? * 10 + digit(at + 1)?);
+    let (year, month, day) = (pair(0)? * 100 + pair(2)?, pair(5)?, pair(8)?);
+    let (hour, minute, second, ms) = (pair(11)?, pair(14)?, pair(17)?, pair(20)? * 10 + digit(22)?);
+    let has_separators = [4, 7, 10, 13, 16, 19, 23].iter().all(|&at| text[at] == WRITTEN[at]);
+    if !has_separators || year == 0 || !(1..=12).contains(&month) || hour > 23 || minute > 59 || second > 59 {
+        return None;
+    }
+    let days = first_day(year, month) + day - 1;
+    let is_in_month = day > 0 && (day <= 28 || days < first_day(year, month + 1));
+    is_in_month.then_some(Time(days * DAY_MS + ((hour * 60 + minute) * 60 + second) * 1000 + ms))
+}
+
 impl FromStr for Time {
     type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, InvalidValue> {
-        parse(text).ok_or(Self::INVALID)
+        text.as_bytes().try_into().ok().and_then(parse_written).or_else(|| parse(text)).ok_or(Self::INVALID)
+    }
+}
+
+impl Time {
+    /// Writes the text by position, which costs a fraction of `write!`.
+    fn write(self, buffer: &mut [u8; 24]) -> &str {
+        const ERA_DAYS: u64 = 146_097;
+        // This inverts `first_day`. An era has 400 years, and years start in March.
+        let since_march_0000 = (self.0 + MARCH_0000_TO_EPOCH_DAYS * DAY_MS).unsigned_abs();
+        let (days, ms) = (since_march_0000 / DAY_MS.unsigned_abs(), since_march_0000 % DAY_MS.unsigned_abs());
+        let (era, day) = (days / ERA_DAYS, days % ERA_DAYS);
+        let year = (day - day / 1460 + day / 36_524 - day / (ERA_DAYS - 1)) / 365;
+        let day = day - (year * 365 + year / 4 - year / 100);
+        let month = (5 * day + 2) / 153;
+        let day = day - (153 * month + 2) / 5 + 1;
+        let (year, month) =
+            if month < 10 { (era * 400 + year, month + 3) } else { (era * 400 + year + 1, month - 9) };
+
+        *buffer = WRITTEN;
+        let mut put = |digits: Range<usize>, mut number: u64| {
+            for digit in buffer[digits].iter_mut().rev() {
+                (*digit, number) = (b'0' | (number % 10) as u8, number / 10);
+            }
+        };
+        put(0..4, year);
+        put(5..7, month);
+        put(8..10, day);
+        put(11..13, ms / 3_600_000);
+        put(14..16, ms / 60_000 % 60);
+        put(17..19, ms / 1000 % 60);
+        put(20..23, ms % 1000);
+        str::from_utf8(buffer).expect("the text is ASCII")
     }
 }
 
 impl fmt::Display for Time {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (days, ms) = (self.0.div_euclid(DAY_MS), self.0.rem_euclid(DAY_MS));
-        let mut year = 1 + (days - first_day(1, 1)) / 365;
-        while first_day(year, 1) > days {
-            year -= 1;
-        }
-        let month = (2..=12).rfind(|month| first_day(year, *month) <= days).unwrap_or(1);
-        let day = days - first_day(year, month) + 1;
-        let (hour, minute, second, ms) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60, ms % 1000);
-        write!(formatter, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z")
+        formatter.write_str(self.write(&mut [0; 24]))
+    }
+}
+
+impl Serialize for Time {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.write(&mut [0; 24]))
     }
 }
 
@@ -167,9 +215,22 @@ mod tests {
         for ms in VALID_MS.step_by(53 * 86_400_000 + 1001) {
             let (time, text) = (Time(ms), Time(ms).to_string());
             let expected = time::OffsetDateTime::from(SystemTime::try_from(time).unwrap());
-            assert_eq!(text[..10], expected.date().to_string());
+            let (hour, minute, second, fraction) = expected.to_hms_milli();
+            assert_eq!(text, format!("{}T{hour:02}:{minute:02}:{second:02}.{fraction:03}Z", expected.date()));
             assert_eq!(text.parse(), Ok(time));
             assert_eq!(Time::try_from(SystemTime::from(expected) + Duration::from_micros(500)), Ok(time));
+        }
+    }
+
+    #[test]
+    fn parsing_by_position_agrees_with_the_general_parser() {
+        for valid in ["0001-01-01T00:00:00.000Z", "2024-02-29T20:50:50.999Z", "2100-10-30T14:00:00.000Z"] {
+            for (at, byte) in (0..valid.len()).flat_map(|at| b"0123456789/:-.TZ ".map(|byte| (at, byte))) {
+                let mut text: [u8; 24] = valid.as_bytes().try_into().unwrap();
+                text[at] = byte;
+                let changed = str::from_utf8(&text).unwrap();
+                assert_eq!(parse_written(&text), parse(changed), "{changed}");
+            }
         }
     }
 }

@@ -1,6 +1,6 @@
 //! A strict serde `Deserializer` over a JSON value, whose errors include the path of the invalid field.
 
-use super::{EXPECTED_INTEGER, ValidationError};
+use super::{EXPECTED_INTEGER, FieldName, ValidationError, forward};
 use quorate_values::safe_integer;
 use serde::de::{
     DeserializeSeed, Deserializer, Error, IntoDeserializer, MapAccess, SeqAccess, Visitor,
@@ -34,16 +34,6 @@ impl<'a> Decoder<'a> {
         let rest = self.json.as_object().ok_or_else(|| ValidationError::new("expected an object"))?.iter();
         Ok(Fields { rest, struct_info, name: "", current: self })
     }
-}
-
-/// Implements `Deserializer` methods by delegating to `$target`, which keeps the code generated for each type
-/// small.
-macro_rules! forward {
-    ($target:ident: $($method:ident $(($($parameter:ty),*))?)*) => {$(
-        fn $method<V: Visitor<'a>>(self, $($(_: $parameter,)*)? visitor: V) -> Decoded<V::Value> {
-            self.$target(visitor)
-        }
-    )*};
 }
 
 impl<'a> Deserializer<'a> for Decoder<'a> {
@@ -195,51 +185,12 @@ impl<'a> MapAccess<'a> for Fields<'a> {
         if !self.advance()? {
             return Ok(None);
         }
-        let key = seed.deserialize(FieldName(self));
+        let has_buffered = self.struct_info.is_none().then_some(&self.current.state.has_buffered);
+        let key = seed.deserialize(FieldName::<ValidationError>::new(self.name, has_buffered));
         key.map(Some).map_err(|error| if error.path.is_empty() { error.at(self.name) } else { error })
     }
 
     fn next_value_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Decoded<S::Value> {
         seed.deserialize(self.current).map_err(|error| self.record_failure(error))
-    }
-}
-
-/// The current key of an object. serde_json writes numeric and boolean map keys as strings.
-struct FieldName<'f, 'a>(&'f Fields<'a>);
-
-impl<'a> Deserializer<'a> for FieldName<'_, 'a> {
-    type Error = ValidationError;
-
-    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
-        visitor.visit_borrowed_str(self.0.name)
-    }
-
-    fn deserialize_identifier<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
-        self.0.current.state.has_buffered.update(|before| before || self.0.struct_info.is_none());
-        self.deserialize_any(visitor)
-    }
-
-    fn deserialize_i64<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
-        let integer = self.0.name.parse::<i64>().ok().and_then(|integer| safe_integer(&integer.into()));
-        visitor.visit_i64(integer.ok_or_else(|| ValidationError::new(EXPECTED_INTEGER))?)
-    }
-
-    fn deserialize_bool<V: Visitor<'a>>(self, visitor: V) -> Decoded<V::Value> {
-        visitor.visit_bool(self.0.name.parse().map_err(ValidationError::custom)?)
-    }
-
-    fn deserialize_newtype_struct<V: Visitor<'a>>(self, _: &str, visitor: V) -> Decoded<V::Value> {
-        visitor.visit_newtype_struct(self)
-    }
-
-    fn deserialize_enum<V: Visitor<'a>>(self, _: &str, _: Names, visitor: V) -> Decoded<V::Value> {
-        visitor.visit_enum(self.0.name.into_deserializer())
-    }
-
-    forward! { deserialize_i64: deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i128 }
-    forward! { deserialize_i64: deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128 }
-    serde::forward_to_deserialize_any! {
-        <V: Visitor<'a>> f32 f64 char str string bytes byte_buf option unit unit_struct seq tuple tuple_struct map
-        struct ignored_any
     }
 }

@@ -2,6 +2,9 @@
 
 mod buffered;
 mod deserializer;
+mod field_name;
+
+pub(crate) use field_name::FieldName;
 
 use crate::{Data, describe::schema};
 use deserializer::{Decoder, State};
@@ -10,6 +13,18 @@ use serde_json::Value;
 use std::fmt;
 
 const EXPECTED_INTEGER: &str = "expected an integer within ±(2^53 - 1)";
+
+/// Implements `Deserializer` methods by delegating to `$target`, which keeps the code generated for each type
+/// small.
+macro_rules! forward {
+    ($target:ident: $($method:ident $(($($parameter:ty),*))?)*) => {$(
+        fn $method<V: Visitor<'a>>(self, $($(_: $parameter,)*)? visitor: V) -> Result<V::Value, Self::Error> {
+            self.$target(visitor)
+        }
+    )*};
+}
+
+pub(crate) use forward;
 
 /// Decodes arguments, in which an unknown field is an error.
 pub(crate) fn strict<T: Data>(json: &Value) -> Result<T, ValidationError> {
