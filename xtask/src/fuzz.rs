@@ -22,10 +22,11 @@ const INPUT_SECONDS_MAX: u32 = 60;
 const MEMORY_DIRECTORY: &str = "/dev/shm";
 
 /// Each target's name, its package and its harness module.
-const TARGETS: [(&str, &str, &str); 7] = [
+const TARGETS: [(&str, &str, &str); 8] = [
     ("log_segment", "quorate-storage", "fuzz_log_segment"),
     ("snapshot_manifest", "quorate-storage", "fuzz_snapshot_manifest"),
     ("snapshot_stream", "quorate-replica", "fuzz"),
+    ("row_shape", "quorate-machine", "fuzz"),
     ("identifiers", "quorate-api", "fuzz::identifiers"),
     ("http_request", "quorate-api", "fuzz::http_request"),
     ("nacos_request", "quorate-nacos", "fuzz"),

@@ -1,5 +1,8 @@
 //! The value types that typed plugins and their Rust clients share. Each is a string in JSON, so that every
 //! language reads it exactly. The feature `schemars` adds their JSON Schemas.
+//!
+//! The host checks times and decimals in rows with these parsers. Replicas must agree on that, so no release can accept
+//! other text for a `Decimal`, or for a `Time` of 24 characters.
 
 #![deny(missing_docs)]
 

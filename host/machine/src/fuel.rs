@@ -12,6 +12,8 @@ use wasmtime::{AsContextMut, Result, Trap};
 pub(crate) const CALL: u64 = 100;
 /// The cost of each byte copied into or out of the plugin's memory.
 const BYTE: u64 = 1;
+/// The cost of each byte of a shape that the host parses, and of a pair that it checks against a shape.
+const CHECKED_BYTE: u64 = 8;
 /// The cost of a store read, which may access the disk.
 pub(crate) const STORE_READ: u64 = 2_000;
 /// The cost of a store write, which every replica buffers in memory and then persists.
@@ -33,6 +35,11 @@ pub(crate) const START: u64 = 100_000_000;
 /// Returns the cost of copying `count` bytes.
 pub(crate) fn bytes(count: usize) -> u64 {
     u64::try_from(count).unwrap_or(u64::MAX).saturating_mul(BYTE)
+}
+
+/// Returns the cost of parsing or checking `count` bytes.
+pub(crate) fn checked_bytes(count: usize) -> u64 {
+    bytes(count).saturating_mul(CHECKED_BYTE)
 }
 
 /// Deducts `cost` from the current call's fuel. Traps if not enough is left.

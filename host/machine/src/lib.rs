@@ -43,6 +43,8 @@ pub use code_cache::CodeCacheConfig;
 pub use config::EngineConfig;
 pub use engine::{Engine, EngineError};
 pub use fingerprint::{EngineFingerprint, WASMTIME_VERSION};
+#[cfg(any(test, fuzzing))]
+pub use imports::store_text::fuzz;
 pub use instance_pool::InstanceStats;
 pub use memory::{MemoryByTenant, memory_bytes};
 pub use plugin::{CodeOrigin, CompiledPlugin};

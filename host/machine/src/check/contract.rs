@@ -138,6 +138,20 @@ pub(crate) const STORE: Interface = Interface {
     ],
 };
 
+pub(crate) const STORE_TEXT: Interface = Interface {
+    name: "store-text",
+    functions: &[
+        ("get", "func(key: list<u8>) -> option<string>"),
+        ("put", "func(key: list<u8>, value: string)"),
+        (
+            "scan",
+            "func(start: list<u8>, end: list<u8>, limit: u32, reverse: bool, prefix-bytes: u32, shape: string) -> option<record { rows: string, next: option<list<u8>> }>",
+        ),
+        ("encode", "func(text: string) -> list<u8>"),
+        ("decode", "func(bytes: list<u8>) -> string"),
+    ],
+};
+
 pub(crate) const SNAPSHOT_STREAM: Interface = Interface {
     name: "snapshot-stream",
     functions: &[("write", "func(chunk: list<u8>)"), ("read", "func(limit: u32) -> list<u8>")],
@@ -145,7 +159,7 @@ pub(crate) const SNAPSHOT_STREAM: Interface = Interface {
 
 /// The interfaces that the host provides.
 pub(crate) const IMPORTS: &[Interface] =
-    &[HOST, CALLER, USER, EVENT_KEY, OUTBOX, RANGE, STORE, SNAPSHOT_STREAM];
+    &[HOST, CALLER, USER, EVENT_KEY, OUTBOX, RANGE, STORE, STORE_TEXT, SNAPSHOT_STREAM];
 
 /// The interfaces that a plugin may export. The host ignores other exports.
 pub(crate) const EXPORTS: &[Interface] =

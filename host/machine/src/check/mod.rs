@@ -15,7 +15,7 @@ mod tests;
 pub use composition::newest_execution_version;
 pub(crate) use contract::{
     ANSWERS, CALLER, EVENT_KEY, HOST, LIFECYCLE, MACHINE, OUTBOX, RANGE, RESHARDING, SNAPSHOT,
-    SNAPSHOT_STREAM, STORE, TIMERS, UPGRADE, USER,
+    SNAPSHOT_STREAM, STORE, STORE_TEXT, TIMERS, UPGRADE, USER,
 };
 pub use custom_sections::requests_timer_retries;
 pub(crate) use features::FEATURES;
@@ -56,6 +56,8 @@ pub struct CheckedPlugin {
     pub imports_event_key: bool,
     /// Whether the plugin imports `outbox`.
     pub imports_outbox: bool,
+    /// Whether the plugin imports `store-text`.
+    pub imports_store_text: bool,
     /// Whether the plugin imports `range`.
     pub imports_range: bool,
     /// Whether the plugin exports `resharding`, so that the key ranges of a sharded group that runs it can
@@ -96,6 +98,7 @@ pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin
         imports_user: plugin.imports.contains(&USER.full_name()),
         imports_event_key: plugin.imports.contains(&EVENT_KEY.full_name()),
         imports_outbox: plugin.imports.contains(&OUTBOX.full_name()),
+        imports_store_text: plugin.imports.contains(&STORE_TEXT.full_name()),
         imports_range: plugin.imports.contains(&RANGE.full_name()),
         has_resharding: plugin.exports.contains(&RESHARDING.full_name()),
         newest_execution: newest_execution_version(bytes),

@@ -412,7 +412,8 @@ fn expected_imports_and_exports_match_the_wit_file() {
                 .replace("record { tenant: option<string>, name: string, role: string }", "identity")
                 .replace("enum { trace, debug, info, warn, error }", "level")
                 .replace("enum { unknown, reply, long-reply, rejection, trapped, refused }", "outcome")
-                .replace("record { key: list<u8>, value: list<u8> }", "pair");
+                .replace("record { key: list<u8>, value: list<u8> }", "pair")
+                .replace("record { rows: string, next: option<list<u8>> }", "page");
             assert_eq!(line, format!("{name}: {with_type_names}"));
         }
     }

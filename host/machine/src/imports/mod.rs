@@ -7,6 +7,7 @@ mod outbox;
 mod range;
 mod snapshot_stream;
 mod store;
+pub(crate) mod store_text;
 pub(crate) mod wasi;
 
 use crate::state::HostState;
@@ -26,6 +27,7 @@ pub(crate) fn linker(engine: &Engine) -> Result<Linker<HostState>> {
     outbox::add_to_linker(&mut linker)?;
     range::add_to_linker(&mut linker)?;
     store::add_to_linker(&mut linker)?;
+    store_text::add_to_linker(&mut linker)?;
     snapshot_stream::add_to_linker(&mut linker)?;
     Ok(linker)
 }

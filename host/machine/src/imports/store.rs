@@ -6,6 +6,7 @@ use crate::{
     fuel,
     state::{HostState, MigrationSource, Phase},
 };
+use bytes::Bytes;
 use quorate_replica::{
     Overlay, StoreError,
     ports::{KeyRange, SCAN_BYTES_MAX, ScanRange, TrapKind},
@@ -22,12 +23,14 @@ struct Pair {
     value: Vec<u8>,
 }
 
-type Context<'a> = StoreContextMut<'a, HostState>;
-type GuestBytes = WasmList<u8>;
+pub(super) type Context<'a> = StoreContextMut<'a, HostState>;
+pub(super) type GuestBytes = WasmList<u8>;
 
 pub(super) fn add_to_linker(linker: &mut Linker<HostState>) -> Result<()> {
     let mut instance = linker.instance(&STORE.full_name())?;
-    instance.func_wrap("get", |context, (key,): (GuestBytes,)| get(context, &key))?;
+    instance.func_wrap("get", |mut context, (key,): (GuestBytes,)| {
+        Ok((read(&mut context, "store.get", &key)?.map(Vec::from),))
+    })?;
     instance
         .func_wrap("put", |context, (key, value): (GuestBytes, GuestBytes)| put(context, &key, &value))?;
     instance.func_wrap("delete", |context, (key,): (GuestBytes,)| delete(context, &key))?;
@@ -42,31 +45,35 @@ pub(super) fn add_to_linker(linker: &mut Linker<HostState>) -> Result<()> {
     )
 }
 
-fn get(mut context: Context<'_>, key: &GuestBytes) -> Result<(Option<Vec<u8>>,)> {
-    fuel::charge(&mut context, fuel::CALL + fuel::STORE_READ + fuel::bytes(key.len()))?;
+/// Returns the value of a key, and charges for it.
+pub(super) fn read(context: &mut Context<'_>, function: &str, key: &GuestBytes) -> Result<Option<Bytes>> {
+    fuel::charge(&mut *context, fuel::CALL + fuel::STORE_READ + fuel::bytes(key.len()))?;
     // Read the key directly from the plugin's memory. The store is moved out of the state meanwhile, because
     // the memory borrows the context.
     let Some(store) = context.data_mut().store.take() else {
-        return Err(store_unavailable(&mut context, "store.get"));
+        return Err(store_unavailable(context, function));
     };
-    let value = store.get(key.as_le_slice(&context));
+    let value = store.get(key.as_le_slice(&*context));
     context.data_mut().store = Some(store);
-    let value = value.map_err(|error| abort_call(&mut context, error))?;
+    let value = value.map_err(|error| abort_call(context, error))?;
     if let Some(value) = &value {
-        fuel::charge(&mut context, fuel::bytes(value.len()))?;
+        fuel::charge(context, fuel::bytes(value.len()))?;
     }
-    Ok((value.map(Vec::from),))
+    Ok(value)
+}
+
+pub(super) fn charge_write(context: &mut Context<'_>, bytes: usize) -> Result<()> {
+    fuel::charge(context, fuel::CALL + fuel::STORE_WRITE + fuel::bytes(bytes))
 }
 
 fn put(mut context: Context<'_>, key: &GuestBytes, value: &GuestBytes) -> Result<()> {
-    let bytes = key.len().saturating_add(value.len());
-    fuel::charge(&mut context, fuel::CALL + fuel::STORE_WRITE + fuel::bytes(bytes))?;
+    charge_write(&mut context, key.len().saturating_add(value.len()))?;
     let (key, value) = (copy_to_arena(&context, key), copy_to_arena(&context, value));
     write(context, "store.put", |store| store.put(key, value))
 }
 
 fn delete(mut context: Context<'_>, key: &GuestBytes) -> Result<()> {
-    fuel::charge(&mut context, fuel::CALL + fuel::STORE_WRITE + fuel::bytes(key.len()))?;
+    charge_write(&mut context, key.len())?;
     let key = copy_to_arena(&context, key);
     write(context, "store.delete", |store| store.delete(key))
 }
@@ -86,18 +93,26 @@ fn scan(
     let keys = read_range(&mut context, fuel::STORE_READ, start, end)?;
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     let range = ScanRange { keys, limit, bytes_max: SCAN_BYTES_MAX, reverse };
-    let Some(store) = context.data().store.as_ref() else {
-        return Err(store_unavailable(&mut context, "store.scan"));
-    };
-    let pairs = store.scan(&range).map_err(|error| abort_call(&mut context, error))?;
-    let cost = pairs.iter().map(|(key, value)| fuel::STORE_PAIR + fuel::bytes(key.len() + value.len())).sum();
-    fuel::charge(&mut context, cost)?;
+    let pairs = read_pairs(&mut context, "store.scan", |store| store.scan(&range))?;
     let pairs = pairs.into_iter().map(|(key, value)| Pair { key: key.into(), value: value.into() });
     Ok((pairs.collect(),))
 }
 
+/// Runs a scan, and charges for each pair.
+pub(super) fn read_pairs(
+    context: &mut Context<'_>,
+    function: &str,
+    scan: impl FnOnce(&Overlay) -> Result<Vec<(Bytes, Bytes)>, StoreError>,
+) -> Result<Vec<(Bytes, Bytes)>> {
+    let Some(store) = context.data().store.as_ref() else { return Err(store_unavailable(context, function)) };
+    let pairs = scan(store).map_err(|error| abort_call(context, error))?;
+    let cost = pairs.iter().map(|(key, value)| fuel::STORE_PAIR + fuel::bytes(key.len() + value.len())).sum();
+    fuel::charge(context, cost)?;
+    Ok(pairs)
+}
+
 /// Charges fuel for a range operation, and copies the bounds out of the plugin's memory.
-fn read_range(
+pub(super) fn read_range(
     context: &mut Context<'_>,
     cost: u64,
     start: &GuestBytes,
@@ -108,7 +123,7 @@ fn read_range(
     Ok(KeyRange { start: copy_bytes(context, start), end: end.map(|end| copy_bytes(context, end)) })
 }
 
-fn write(
+pub(super) fn write(
     mut context: Context<'_>,
     function: &str,
     change: impl FnOnce(&mut Overlay) -> Result<(), StoreError>,

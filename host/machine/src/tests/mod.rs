@@ -18,6 +18,7 @@ mod rewind;
 mod slots;
 mod snapshots;
 mod store;
+mod store_text;
 mod timers;
 mod traps;
 mod upgrade;

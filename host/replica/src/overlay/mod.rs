@@ -238,6 +238,11 @@ impl Overlay {
     /// Returns the pairs in a range as the current command sees them, up to [`SCAN_BYTES_MAX`].
     pub fn scan(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         self.check_range(&range.keys)?;
+        self.continue_scan(range)
+    }
+
+    /// Like [`scan`](Self::scan), for bounds that follow a stored key, and so may be longer than a key.
+    pub fn continue_scan(&self, range: &ScanRange) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
         let bytes_max = range.bytes_max.min(SCAN_BYTES_MAX);
         let range = ScanRange { bytes_max, ..range.clone() };
         Ok(scan::scan(

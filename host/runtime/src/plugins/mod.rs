@@ -116,6 +116,11 @@ impl PublishedPlugins {
             let feature = "uploading a plugin that uses `outbox` or `answers`";
             self.catalog.require_finalized(Level::RELEASE_0_4, feature, deadline).await?;
         }
+        if checked.imports_store_text {
+            let feature =
+                "uploading a plugin that imports `store-text`, such as a typed plugin in TypeScript";
+            self.catalog.require_finalized(Level::RELEASE_0_5, feature, deadline).await?;
+        }
         let mut plugin = PluginToPublish {
             reference,
             digest,

@@ -2,7 +2,7 @@
 
 use crate::{
     parts::{
-        ANSWERS, CALLER, HOST, HOST_FUNCTIONS, LIBC, OUTBOX, PRELUDE, RANGE, STORE, STREAM, USER,
+        ANSWERS, CALLER, HOST, HOST_FUNCTIONS, LIBC, OUTBOX, PRELUDE, RANGE, STORE, STORE_TEXT, STREAM, USER,
         WITH_CALLER, WITH_USER,
     },
     wat,
@@ -17,6 +17,7 @@ pub struct Guest {
     caller: bool,
     user: bool,
     outbox: bool,
+    store_text: bool,
     apply: String,
     query: String,
     save: String,
@@ -42,6 +43,7 @@ impl Guest {
             caller: false,
             user: false,
             outbox: false,
+            store_text: false,
             apply: "(call $ok (local.get $ptr) (local.get $len))".into(),
             query: "(call $ok (local.get $ptr) (local.get $len))".into(),
             save: "(call $answer (i32.const 0) (i32.const 0) (i32.const 0))".into(),
@@ -79,6 +81,11 @@ impl Guest {
     pub fn user(self) -> Self {
         const REPLY: &str = "(call $with_user (i32.const 0))";
         Self { caller: true, user: true, ..self }.apply(REPLY).query(REPLY)
+    }
+
+    /// Imports `store-text`, whose functions bodies can call as `$text-get` and so on.
+    pub fn store_text(self) -> Self {
+        Self { store_text: true, ..self }
     }
 
     /// Sets the body of `apply`, which has the parameters `$index $ordinal $time $ptr $len` and returns the
@@ -183,6 +190,18 @@ impl Guest {
                 (import "store" "delete-range" (func $delete-range (param i32 i32 i32 i32 i32)))
                 (import "store" "scan" (func $scan (param i32 i32 i32 i32 i32 i32 i32 i32))){prelude}"#
             );
+        }
+        if self.store_text {
+            imports += STORE_TEXT;
+            let functions = [("get", 3), ("put", 4), ("scan", 10), ("encode", 3), ("decode", 3)];
+            lowered += &lower("store-text", &functions.map(|(name, _)| name));
+            with_clauses += &with_clause("store-text", &functions.map(|(name, _)| name));
+            for (name, parameters) in functions {
+                let parameters = "i32 ".repeat(parameters);
+                prelude = format!(
+                    r#"(import "store-text" "{name}" (func $text-{name} (param {parameters}))){prelude}"#
+                );
+            }
         }
         if self.snapshot || self.resharding.is_some() {
             imports += STREAM;

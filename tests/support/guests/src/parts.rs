@@ -57,6 +57,18 @@ pub(crate) const STORE: &str = r#"
             (param "reverse" bool) (result (list $pair))))))
 "#;
 
+pub(crate) const STORE_TEXT: &str = r#"
+    (import "quorate:machine/store-text@0.1.0" (instance $store-text
+        (type $page' (record (field "rows" string) (field "next" (option (list u8)))))
+        (export "page" (type $page (eq $page')))
+        (export "get" (func (param "key" (list u8)) (result (option string))))
+        (export "put" (func (param "key" (list u8)) (param "value" string)))
+        (export "scan" (func (param "start" (list u8)) (param "end" (list u8)) (param "limit" u32)
+            (param "reverse" bool) (param "prefix-bytes" u32) (param "shape" string) (result (option $page))))
+        (export "encode" (func (param "text" string) (result (list u8))))
+        (export "decode" (func (param "bytes" (list u8)) (result string)))))
+"#;
+
 pub(crate) const CALLER: &str = r#"
     (import "quorate:machine/caller@0.1.0" (instance $caller
         (type $identity' (record (field "tenant" (option string)) (field "name" string) (field "role" string)))

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::data::Release;
 use quorate_end_to_end::{binary, component, wait};
+use quorate_guests::Guest;
 use serde_json::json;
 use std::{fs, sync::atomic::Ordering::Relaxed};
 
@@ -35,6 +36,9 @@ pub(super) async fn run_procedure(release: Release) {
     let upload_typed =
         format!("plugin upload test/typed@1 {} --timeout 2min", component("probe-rust").display());
     let upload_bank = format!("plugin upload test/bank@1 {} --timeout 2min", component("bank").display());
+    let text_plugin = tempfile::NamedTempFile::with_suffix(".wasm").unwrap();
+    fs::write(&text_plugin, Guest::store().store_text().bytes()).unwrap();
+    let upload_text = format!("plugin upload test/text@1 {} --timeout 2min", text_plugin.path().display());
     upgrade.end_phase().await;
 
     println!("\n== Upgrade, one node at a time");
@@ -77,6 +81,7 @@ pub(super) async fn run_procedure(release: Release) {
     let raise_user_retention =
         &format!("group set {users_group} --limit user_idempotency_retention_ms=3600000 --timeout 2min");
     upgrade.assert_refused(raise_user_retention, "NOT_FINALIZED");
+    assert!(upgrade.assert_refused(&upload_text, "NOT_FINALIZED").contains("store-text"));
     upgrade.run("group create test/later --plugin test/counter@1 --timeout 2min");
     upgrade.cluster.submit("later", "add 7").await;
     upgrade.run("group snapshot test/counter --timeout 2min");
@@ -111,6 +116,7 @@ pub(super) async fn run_procedure(release: Release) {
     upgrade.run(raise_user_retention);
     upgrade.run(&upload_typed);
     upgrade.run(&upload_bank);
+    upgrade.run(&upload_text);
     upgrade.run("token create gateway --role gateway");
     tenants.iter().for_each(|tenant| upgrade.run(&format!("tenant allow --from test/* --to {tenant}/*")));
     // The command line of the previous release also works with a finalized cluster.
