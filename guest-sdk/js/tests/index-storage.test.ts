@@ -16,11 +16,11 @@ const fromHex = (hex: string): Binary => Buffer.from(hex, "hex").toString("latin
 
 test("entries match the vectors", () => {
   for (const { fields, row, values } of vectors.entries) {
-    const encoded = encodeValues(fields as Field[], readFields(new TextEncoder().encode(row)));
+    const encoded = encodeValues(fields as Field[], readFields(row));
     assert.equal(encoded, values === null ? undefined : fromHex(values), row);
   }
   const fields: Field[] = [{ name: "a", type: "string" }];
-  assert.equal(encodeValues(fields, readFields(new TextEncoder().encode('{"a":"\\ud800"}'))), undefined);
+  assert.equal(encodeValues(fields, readFields('{"a":"\\ud800"}')), undefined);
 });
 
 test("states match the vectors", () => {

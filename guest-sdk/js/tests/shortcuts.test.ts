@@ -3,54 +3,114 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
-import { machine, type Schema, table } from "../quorate/index.ts";
+import { machine, type Page, page, type Schema, table } from "../quorate/index.ts";
 import { Harness } from "../quorate/testing.ts";
-import { fromUtf8, toBytes, toUtf8 } from "../quorate/typed/binary.ts";
+import { fromUtf8, textOrEmpty, toBytes, toUtf8 } from "../quorate/typed/binary.ts";
 import { Codecs } from "../quorate/typed/codecs.ts";
 import { text } from "../quorate/typed/keys.ts";
+import { lazyPage } from "../quorate/typed/lazy-pages.ts";
 import { parseRequest } from "../quorate/typed/requests.ts";
-import { checkedText } from "../quorate/typed/scalars.ts";
+import { checkedText, type Convert } from "../quorate/typed/scalars.ts";
 import { validator } from "../quorate/typed/schema.ts";
-import { stringify } from "../quorate/typed/writers.ts";
-import { zodPrecheck } from "../quorate/typed/zod-prechecks.ts";
-import { outcome, Samples } from "./samples.ts";
+import { compileTable } from "../quorate/typed/tables.ts";
+import { described, general } from "./random-rows/general.ts";
+import { outcome, Samples } from "./random-rows/samples.ts";
 
-const SCHEMAS = 600;
-const VALUES = 20;
+const SCHEMAS = 800;
+const VALUES = 12;
 
-test("writers produce the text and the errors of encoders", () => {
+test("generated codecs give the values, the text and the errors of the general code", () => {
   const samples = new Samples(1);
-  let written = 0;
+  let valid = 0;
   for (let round = 0; round < SCHEMAS; round++) {
-    const { schema, sample } = samples.schema();
-    const codec = new Codecs().outgoing(schema);
-    for (const value of Array.from({ length: VALUES }, sample)) {
-      const general = outcome(() => stringify(codec.encode(value)));
-      assert.deepEqual(
-        outcome(() => codec.write(value)),
-        general,
-      );
-      if ("value" in general) written++;
+    const sampled = samples.schema();
+    // A plain object of schemas has its own validation.
+    const isNested = round % 4 === 0;
+    const schema = isNested ? { n: z.int(), a: sampled.schema } : sampled.schema;
+    const [codecs, expected] = [new Codecs(), general(schema)];
+    const [incoming, outgoing] = [codecs.incoming(schema), codecs.outgoing(schema)];
+    const stored = described(() => codecs.stored(schema).json).startsWith("{") ? codecs.stored(schema) : undefined;
+    const assertSame = <T>(input: T, fast: ((input: T) => unknown) | undefined, slow: (input: T) => unknown) => {
+      if (!fast) return;
+      const [found, wanted] = [described(() => fast(input)), described(() => slow(input))];
+      if (found !== wanted) assert.fail(`${described(() => [input, incoming.json])} gives ${found}, not ${wanted}`);
+    };
+    for (let number = 0; number < VALUES; number++) {
+      const value = isNested ? { n: 1, a: sampled.sample() } : sampled.sample();
+      assertSame(value, outgoing.write, expected.writeResult);
+      assertSame(value, stored?.write, expected.writeRow);
+      const written = outcome(() => JSON.stringify(incoming.encode(value ?? null)));
+      if (!("value" in written)) continue;
+      valid++;
+      for (const json of [written.value as string, samples.damaged(written.value as string)]) {
+        const parsing = (read: Convert) => (row: string) => read(JSON.parse(row));
+        assertSame(json, parsing(incoming.decode), parsing(expected.readArguments));
+        assertSame(json, stored && parsing(stored.decode), parsing(expected.readRow));
+      }
     }
   }
-  assert.ok(written > (SCHEMAS * VALUES) / 4, `only ${written} values were valid`);
+  assert.ok(valid > (SCHEMAS * VALUES) / 4, `only ${valid} values were valid`);
 });
 
-test("a precheck passes only values that zod accepts and keeps", () => {
-  const samples = new Samples(2);
-  let passed = 0;
-  for (let round = 0; round < SCHEMAS; round++) {
-    const { schema, sample } = samples.schema();
-    const codecs = new Codecs();
-    const encode = codecs.encoders.of(codecs.schemas.of(schema, "output"));
-    const encoded = (value: unknown) => outcome(() => encode(value ?? null));
-    const passes = zodPrecheck(schema);
-    for (const value of Array.from({ length: VALUES }, sample).filter((one) => passes?.(one))) {
-      assert.deepEqual(encoded(value), encoded(schema.parse(value)));
-      passed++;
-    }
-  }
-  assert.ok(passed > (SCHEMAS * VALUES) / 10, `only ${passed} values passed`);
+test("zod does not run for valid values with bounds, enums, optional fields and defaults", () => {
+  const schema = z.object({
+    amount: z.int64().min(0n),
+    currency: z.string().length(3),
+    kind: z.enum(["a", "b"]),
+    note: z.string().max(9).nullish(),
+    tags: z
+      .array(z.string().min(1))
+      .max(3)
+      .default(() => []),
+    email: z.email(),
+  });
+  const codecs = new Codecs();
+  const [incoming, outgoing, stored] = [codecs.incoming(schema), codecs.outgoing(schema), codecs.stored(schema)];
+  schema._zod.run = schema._zod.parse = () => assert.fail("zod has run");
+  const row = { amount: 1n, currency: "EUR", kind: "a", email: "a@example.com" };
+  const json = '{"amount":"1","currency":"EUR","kind":"a","tags":[],"email":"a@example.com"}';
+  for (const { write } of [outgoing, stored]) assert.equal(write(row), json);
+  for (const { decode } of [incoming, stored]) assert.deepEqual(decode({ ...row, amount: "1" }), { ...row, tags: [] });
+  assert.throws(() => stored.write({ ...row, amount: -1n }));
+});
+
+test("a page is copied as text only while its rows are unread, and only into its own schema", () => {
+  const [codecs, own] = [new Codecs(), table(z.int(), { a: z.int(), secret: z.int() })];
+  const { checked } = compileTable("t", own, codecs);
+  assert.ok(checked);
+  // The host would not accept the space, which shows here whether the text was copied.
+  const rows = '[{"key":1,"value":{"a":2,"secret":3}} ]';
+  const written = (change: (page: Page<unknown, unknown>) => unknown, result: Schema = page(own)) => {
+    const unread = lazyPage(checked, rows, "n");
+    return codecs.outgoing(result).write(change(unread) ?? unread);
+  };
+  const ignored = () => undefined;
+  assert.equal(written(ignored), `{"rows":${rows},"next":"n"}`);
+  assert.equal(
+    written((unread) => ({ p: unread }), { p: page(own) }),
+    `{"p":{"rows":${rows},"next":"n"}}`,
+  );
+  assert.equal(
+    written((unread) => Object.assign(unread, { next: undefined })),
+    `{"rows":${rows}}`,
+  );
+  assert.equal(
+    written((unread) => ({ ...unread })),
+    `{"rows":${rows.replace(" ", "")},"next":"n"}`,
+  );
+  assert.equal(
+    written((unread) => void unread.rows.pop()),
+    '{"rows":[],"next":"n"}',
+  );
+  assert.equal(
+    written((unread) => Object.assign(unread, { rows: [] })),
+    '{"rows":[],"next":"n"}',
+  );
+  assert.equal(
+    written(ignored, page(table(own.key, { a: z.int() }))),
+    '{"rows":[{"key":1,"value":{"a":2}}],"next":"n"}',
+  );
+  assert.throws(() => written((unread) => Object.assign(unread, { next: 1 })), { path: ["next"] });
 });
 
 test("every field of a plain object of schemas is validated", () => {
@@ -80,10 +140,29 @@ test("plain text in keys has the general encoding", () => {
 
 test("requests of any length are decoded as UTF-8", () => {
   for (const padding of ["", " ".repeat(2000)]) {
-    const parse = (binary: string) => parseRequest(toBytes(`{"method":"${binary}"}${padding}`)).method;
+    const parse = (binary: string) => parseRequest(toBytes(`{"method":"${binary}"}${padding}`), textOrEmpty).method;
     for (const valid of ["\x7f", "\xc2\x80"]) assert.equal(parse(valid), fromUtf8(valid));
     assert.throws(() => parse("\x80"), /expected UTF-8 JSON/);
   }
+});
+
+test("integer keys have the general encoding, even if a row's getter reads the same table", () => {
+  const keys = [-1, -0, 1, 2 ** 32 - 1, 2 ** 32];
+  const group = new Harness(
+    machine({ tables: { t: table(z.int(), { a: z.int() }) } })
+      .command("fill", {}, ({ db }) => {
+        for (const key of keys) {
+          db.t.put(key, {
+            get a() {
+              return db.t.get(7)?.a ?? key;
+            },
+          });
+        }
+      })
+      .query("list", { result: z.array(z.int()) }, ({ db }) => [...db.t.entries()].map(({ key }) => key)),
+  );
+  group.call("fill");
+  assert.deepEqual(group.call("list"), [-1, 0, 1, 2 ** 32 - 1, 2 ** 32]);
 });
 
 test("a remembered key does not outlast its routing key, or a change to its tuple", () => {

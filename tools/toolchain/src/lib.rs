@@ -36,11 +36,11 @@ mod programs;
 mod progress;
 pub mod python;
 pub mod rust;
+mod sdk_imports;
 mod staging;
 mod text;
 mod timer_retries;
 mod upgrade_timer;
-mod user_import;
 mod world;
 
 pub use cache::cache_directory;

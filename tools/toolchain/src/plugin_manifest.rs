@@ -1,7 +1,7 @@
 //! Parses `quorate.toml`, the manifest of a plugin in any language other than Rust. Rust plugins use
 //! Cargo.toml instead.
 
-use crate::{error::BuildError, text, user_import};
+use crate::{error::BuildError, sdk_imports, text};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -38,6 +38,9 @@ pub(crate) enum Import {
     EventKey,
     Outbox,
     Range,
+    /// Only the typed JavaScript SDK uses it, so a manifest cannot list it.
+    #[serde(skip)]
+    StoreText,
     /// Opens the plugin to end users.
     User,
 }
@@ -50,6 +53,7 @@ impl Import {
             Self::EventKey => "event-key",
             Self::Outbox => "outbox",
             Self::Range => "range",
+            Self::StoreText => "store-text",
             Self::User => "user",
         }
     }
@@ -161,7 +165,7 @@ fn parse(text: &str, directory: PathBuf) -> Result<PluginManifest, String> {
                 "a typed plugin declares `access` for each method; remove \"user\" from `imports`".into()
             );
         }
-        imports.extend(user_import::is_checked_by_sdk(language, &directory).then_some(Import::User));
+        imports.extend(sdk_imports::of_typed_sdk(language, &directory));
         imports.extend([Import::Caller, Import::EventKey, Import::Outbox]);
         exports.extend([Export::Answers, Export::Resharding, Export::Timers, Export::Upgrade]);
     }

@@ -36,6 +36,15 @@ export function fromUtf8(binary: Binary): string {
   return ASCII.test(binary) ? binary : decodeURIComponent(escape(binary));
 }
 
+/** Like `decode` of `store-text`, for unit tests. */
+export function textOrEmpty(bytes: Uint8Array): string {
+  try {
+    return fromUtf8(fromBytes(bytes));
+  } catch {
+    return "";
+  }
+}
+
 /** True for typical names and IDs, and only for strings that need no encoding in UTF-8, JSON strings or keys. */
 export function isPlainText(value: unknown): value is string {
   if (typeof value !== "string" || value.length > PLAIN_CHARACTERS_MAX) return false;

@@ -1,10 +1,12 @@
-// Connects a definition to the host. Only the toolchain imports this module.
+// Connects a definition to the host. Only the toolchain imports this module. It adds `store-text` to the plugin's
+// imports if this file imports it.
 
 import * as eventKey from "quorate:machine/event-key@0.1.0";
 import * as host from "quorate:machine/host@0.1.0";
 import * as outbox from "quorate:machine/outbox@0.1.0";
 import * as range from "quorate:machine/range@0.1.0";
 import * as store from "quorate:machine/store@0.1.0";
+import * as text from "quorate:machine/store-text@0.1.0";
 import * as user from "quorate:machine/user@0.1.0";
 import { answer, failure, Host, log } from "../core.js";
 import { owns, routingKey } from "../ranges.ts";
@@ -19,6 +21,7 @@ export function component(definition: unknown) {
   const raw = new Host();
   const runtime = new Runtime(compile(definition), {
     store,
+    text,
     range: { owns, positionOf: range.position, routingKey },
     emit: host.emit,
     send: outbox.send,

@@ -8,7 +8,6 @@ import { IndexStates } from "./index-state.ts";
 import { indexedTable } from "./indexes.ts";
 import { decodeRoute, DUE_INDEX, encodeRoute, ENTRY, ROUTES, ROW, text, textEnd } from "./keys.ts";
 import type { Plugin, PluginTable } from "./plugin.ts";
-import { serialize } from "./requests.ts";
 import { TIME_MS_MAX } from "./scalars.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { Schema } from "./schema.ts";
@@ -35,20 +34,19 @@ function environment(host: Host) {
   return { log: Object.fromEntries(log), group: host.group, random: host.random };
 }
 
-function access(table: PluginTable, store: Store, states: IndexStates, scope: Scope) {
+function access(table: PluginTable, host: Host, states: IndexStates, scope: Scope) {
   const { indexes } = table;
-  return indexes.length ? indexedTable(table, indexes, store, states, scope) : new TableAccess(table, store, scope);
+  return indexes.length ? indexedTable(table, indexes, host, states, scope) : new TableAccess(table, host, scope);
 }
 
-function tables(plugin: Plugin, store: Store, states: IndexStates, scope: Scope) {
-  return Object.fromEntries(Array.from(plugin.tables, ([name, table]) => [name, access(table, store, states, scope)]));
+function tables(plugin: Plugin, host: Host, states: IndexStates, scope: Scope) {
+  return Object.fromEntries(Array.from(plugin.tables, ([name, table]) => [name, access(table, host, states, scope)]));
 }
 
 function queryParts(plugin: Plugin, host: Host, current: Current) {
-  const store = new Store(host.store);
   return {
     ...environment(host),
-    db: tables(plugin, store, new IndexStates(store, plugin.indexes), current),
+    db: tables(plugin, host, new IndexStates(new Store(host.store), plugin.indexes), current),
     caller: () => callerOf(host),
     reject: (code: string, ...details: unknown[]): never => {
       const { description, data } = plugin.rejections.get(code) ?? undeclared("rejection", code);
@@ -69,19 +67,19 @@ function commandParts(plugin: Plugin, host: Host, current: Current, scheduler: S
         current.unsentEventKey = "";
       }
       try {
-        host.emit(event, toBytes(codec.write(payload)));
+        host.emit(event, host.text.encode(codec.write(payload)));
       } catch (error) {
         throw invalid(`event ${event}`, error);
       }
     },
     schedule: (id: string, time: unknown, name: string, args: unknown = {}): void => {
       const method = plugin.methods.get(name);
-      if (method?.kind !== "scheduled method") undeclared("scheduled method", name);
+      if (method?.kind !== "scheduled method" || !method.stored) undeclared("scheduled method", name);
       try {
         const atMs = time instanceof Date ? time.getTime() : time;
         if (typeof atMs !== "number" || !(atMs <= TIME_MS_MAX))
           expected("a Date or Unix milliseconds up to the year 9999");
-        const request = serialize({ method: name, args: method.args.encode(args) });
+        const request = host.text.encode(`{"method":"${name}","args":${method.stored.write(args)}}`);
         scheduler.schedule(current.route, text(id), Math.ceil(atMs), request, current.timeMs);
       } catch (error) {
         throw invalid(`scheduled call of ${name}`, error);
@@ -153,7 +151,7 @@ export function migrationContext(plugin: Plugin, host: Host) {
   const store = new Store(host.store);
   const states = new IndexStates(store, plugin.indexes);
   const scope = (routingKey: string) => ({ route: encodeRoute(host.range, routingKey), writable: true });
-  const under = (routingKey: string) => tables(plugin, store, states, scope(routingKey));
+  const under = (routingKey: string) => tables(plugin, host, states, scope(routingKey));
 
   function* routingKeys() {
     let key = store.firstKey(ROUTES, DUE_INDEX);
@@ -168,10 +166,10 @@ export function migrationContext(plugin: Plugin, host: Host) {
 
   function convert(name: string, old: Schema, change: (row: unknown, key: unknown, routingKey: string) => unknown) {
     const table = plugin.tables.get(name) ?? undeclared("table", name);
-    const oldTable = { ...table, row: plugin.codecs.stored(old) };
+    const oldTable = { ...table, row: plugin.codecs.stored(old), checked: undefined };
     for (const routingKey of routingKeys()) {
-      const source = new TableAccess(oldTable, store, scope(routingKey));
-      const target = access(table, store, states, scope(routingKey));
+      const source = new TableAccess(oldTable, host, scope(routingKey));
+      const target = access(table, host, states, scope(routingKey));
       for (const { key, value } of source.entries()) target.put(key, change(value, key, routingKey));
     }
   }

@@ -15,7 +15,7 @@ export class Converters {
 
   /** With `strict`, these converters drop unknown fields, and use it to choose in unions. Otherwise they reject them. */
   constructor(
-    private readonly schemas: JsonSchemas,
+    readonly schemas: JsonSchemas,
     private readonly direction: "encode" | "decode",
     private readonly strict?: Converters,
   ) {}

@@ -15,6 +15,23 @@ export interface RawStore {
   scan(start: Uint8Array, end: Uint8Array | null, limit: number, reverse: boolean): Pair[];
 }
 
+/** The interface `store-text`. It returns bytes that are not UTF-8 as the empty string. */
+export interface TextStore {
+  get: (key: Uint8Array) => string | null | undefined;
+  put: (key: Uint8Array, value: string) => void;
+  /** Returns no page unless all of its rows match `shape`. */
+  scan: (
+    start: Uint8Array,
+    end: Uint8Array,
+    limit: number,
+    reverse: boolean,
+    prefixBytes: number,
+    shape: string,
+  ) => { rows: string; next?: Uint8Array | null | undefined } | null | undefined;
+  encode: (text: string) => Uint8Array;
+  decode: (bytes: Uint8Array) => string;
+}
+
 /** The range of a sharded group in which the plugin runs. */
 export interface Range {
   routingKey: () => Uint8Array | undefined;
@@ -25,6 +42,7 @@ export interface Range {
 /** What the SDK needs from a node. The test harness implements it in memory. */
 export interface Host {
   store: RawStore;
+  text: TextStore;
   range: Range;
   emit: (topic: string, payload: Uint8Array) => void;
   send: (origin: Uint8Array, to: string, key: Uint8Array, command: Uint8Array, tag: Uint8Array) => void;
@@ -76,9 +94,14 @@ export class Store {
       if (!last) return;
       const key = fromBytes(last.key);
       if (reverse) end = key;
-      else start = key.length < KEY_BYTES_MAX || this.isExtended(key) ? key + "\0" : successor(key);
+      else start = this.after(key);
       yield pairs;
     }
+  }
+
+  /** The bound from which a scan continues after `key`. */
+  after(key: Binary): Binary {
+    return key.length < KEY_BYTES_MAX || this.isExtended(key) ? key + "\0" : successor(key);
   }
 
   /** Replaces a bound of more than `KEY_BYTES_MAX`, which the host could refuse, with one that selects the same keys. */

@@ -4,10 +4,9 @@ import { type Binary, fromBytes, NO_BYTES, toBytes, toUtf8 } from "./binary.ts";
 import { expected, invalid, Mismatch } from "./errors.ts";
 import { lossyText } from "./lossy-text.ts";
 import type { Receiver, RemoteRejection } from "./outcomes.ts";
-import { parseJson } from "./requests.ts";
+import { parseJson, stringify } from "./requests.ts";
 import { checkedText } from "./scalars.ts";
 import { isObject, isPlainObject } from "./schema.ts";
-import { stringify } from "./writers.ts";
 
 export const ENDPOINT_PREFIX = "endpoint:";
 const NEWLINE = 0x0a;

@@ -13,3 +13,8 @@ declare module "quorate:machine/store@0.1.0" {
   const store: import("./host.ts").RawStore;
   export = store;
 }
+
+declare module "quorate:machine/store-text@0.1.0" {
+  const text: import("./host.ts").TextStore;
+  export = text;
+}

@@ -89,7 +89,7 @@ class Step {
 
   private add({ route, unbuilt }: Section, key: Binary, value: Uint8Array): void {
     this.rowBytes += value.length;
-    const row = readFields(value);
+    const row = readFields(this.host.text.decode(value));
     for (let at = 0, index; (index = unbuilt[at]); at++) {
       const base = indexBase(index, route);
       const entry = entryKey(index, base, key, row);

@@ -8,7 +8,7 @@ import { type JsonSchema, type JsonSchemas, jsonType } from "./json-schema.ts";
 import { encodeBinary, encodePart, ENTRY, ROUTES, text, VIOLATION } from "./keys.ts";
 import { INTEGER } from "./scalars.ts";
 import { isObject } from "./schema.ts";
-import { type CompiledTable, parseRow } from "./tables.ts";
+import type { CompiledTable } from "./tables.ts";
 
 export type FieldNames<N = string> = readonly [N, ...N[]];
 
@@ -76,9 +76,9 @@ export interface Field {
 /** The JSON of a stored row, or undefined if it has no fields. */
 export type StoredRow = Record<string, unknown> | undefined;
 
-export function readFields(row: Uint8Array): StoredRow {
+export function readFields(row: string): StoredRow {
   try {
-    const json = parseRow(row);
+    const json: unknown = JSON.parse(row);
     return isObject(json) ? json : undefined;
   } catch {
     return undefined;

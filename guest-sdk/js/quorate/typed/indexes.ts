@@ -3,13 +3,13 @@
 
 import { type Binary, fromBytes, toBytes } from "./binary.ts";
 import { excerpt, invalid, Mismatch, Rejection } from "./errors.ts";
-import { KEY_BYTES_MAX, type Pair, type RawStore, Store } from "./host.ts";
+import { type Host, KEY_BYTES_MAX, type Pair, Store, type TextStore } from "./host.ts";
 import { type CompiledIndex, entryKey, indexBase, readFields, violationKey } from "./index-definitions.ts";
 import type { IndexStates } from "./index-state.ts";
 import { AFTER_ALL_PARTS, ROUTES, VIOLATION } from "./keys.ts";
 import { type Page, type PageOptions, type RangeOptions, readPage, type Rows, scanRange } from "./scans.ts";
 import { BuiltIn } from "./schema.ts";
-import { type CompiledTable, type Scope, TableAccess } from "./tables.ts";
+import { type CompiledTable, type RowWriter, type Scope, TableAccess } from "./tables.ts";
 
 /**
  * The rows of a table, ordered by the values `V` of an index's fields, and then by key. It omits rows in which one of
@@ -49,28 +49,21 @@ function reject(code: keyof typeof INDEX_REJECTIONS, index: CompiledIndex, messa
   throw new Rejection(code, message, { table: index.table.name, index: index.name, ...(key && { key }) });
 }
 
-/** The store of an indexed table, whose `put` and `delete` take a row, and also update its entries. */
-class IndexingStore implements RawStore {
+/** Writes the rows of an indexed table, and also updates their entries. */
+class IndexingWriter implements RowWriter {
   constructor(
     private readonly table: CompiledTable,
     private readonly indexes: readonly CompiledIndex[],
     private readonly store: Store,
+    private readonly text: TextStore,
     private readonly states: IndexStates,
     private readonly scope: Scope,
   ) {}
 
-  get(key: Uint8Array): Uint8Array | null | undefined {
-    return this.store.raw.get(key);
-  }
-
-  scan(start: Uint8Array, end: Uint8Array | null, limit: number, reverse: boolean): Pair[] {
-    return this.store.raw.scan(start, end, limit, reverse);
-  }
-
-  put(storeKey: Uint8Array, row: Uint8Array): void {
+  put(storeKey: Uint8Array, row: string): void {
     const { scope, states } = this;
     this.reindex(storeKey, row);
-    this.store.raw.put(storeKey, row);
+    this.text.put(storeKey, row);
     if (scope.indexState === states.absent) states.write((scope.indexState = states.complete));
   }
 
@@ -80,14 +73,14 @@ class IndexingStore implements RawStore {
   }
 
   /** Checks all indexes before it writes, because the method may catch the rejection. */
-  private reindex(storeKey: Uint8Array, row: Uint8Array | undefined): void {
+  private reindex(storeKey: Uint8Array, row: string | undefined): void {
     const { indexes, scope, states, store } = this;
     const { route } = scope;
     const state = (scope.indexState ??= states.read());
     const key = fromBytes(storeKey).slice(ROUTES.length + route.length + this.table.tag.length);
-    const stored = store.raw.get(storeKey);
+    const stored = this.text.get(storeKey);
     const oldRow = stored ? readFields(stored) : undefined;
-    const newRow = row && readFields(row);
+    const newRow = row === undefined ? undefined : readFields(row);
     const removed: Binary[] = [];
     const added: Binary[] = [];
     for (let at = 0, index; (index = indexes[at]); at++) {
@@ -132,6 +125,7 @@ class IndexAccess implements UniqueIndexReader<unknown, unknown, unknown>, Rows<
     private readonly index: CompiledIndex,
     private readonly rows: TableAccess,
     private readonly store: Store,
+    private readonly text: TextStore,
     private readonly states: IndexStates,
     private readonly scope: Scope,
   ) {}
@@ -166,7 +160,8 @@ class IndexAccess implements UniqueIndexReader<unknown, unknown, unknown>, Rows<
       if (scope.writable) {
         // The loop may have moved the row ahead, or changed it since its entry was fetched.
         const key = fromBytes(found.rowKey).slice(rowBaseBytes);
-        if (seen.has(key) || entryKey(index, base, key, readFields(found.value)) !== fromBytes(found.key)) continue;
+        if (seen.has(key)) continue;
+        if (entryKey(index, base, key, readFields(this.text.decode(found.value))) !== fromBytes(found.key)) continue;
         seen.add(key);
       }
       yield this.decode(found);
@@ -213,14 +208,17 @@ class IndexAccess implements UniqueIndexReader<unknown, unknown, unknown>, Rows<
 export function indexedTable(
   table: CompiledTable,
   indexes: readonly CompiledIndex[],
-  store: Store,
+  host: Host,
   states: IndexStates,
   scope: Scope,
 ) {
-  const rows = new TableAccess(table, new Store(new IndexingStore(table, indexes, store, states, scope)), scope);
+  const [store, { text }] = [new Store(host.store), host];
+  const rows = new TableAccess(table, host, scope, new IndexingWriter(table, indexes, store, text, states, scope));
   // A separate object, so that an index can have the name of a private member of `TableAccess`.
   return {
-    ...Object.fromEntries(indexes.map((index) => [index.name, new IndexAccess(index, rows, store, states, scope)])),
+    ...Object.fromEntries(
+      indexes.map((index) => [index.name, new IndexAccess(index, rows, store, text, states, scope)]),
+    ),
     get: rows.get.bind(rows),
     put: rows.put.bind(rows),
     delete: rows.delete.bind(rows),

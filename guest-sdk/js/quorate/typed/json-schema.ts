@@ -30,11 +30,17 @@ const DEFS = "#/$defs/";
 /** The JSON Schemas of one plugin, which share their `$defs`. */
 export class JsonSchemas {
   readonly definitions = new Map<string, JsonSchema>();
+  /** The schemas of pages, with the schemas of their keys and rows. */
+  readonly pages = new Map<JsonSchema, { key: Schema; row: Schema }>();
   readonly #converting = new Set<Schema>();
 
   /** The schema of a whole value, in which `null` stands for `undefined`. */
   of(schema: Schema, side: Side): JsonSchema {
-    const json = this.field(schema, side);
+    return this.whole(schema, side, this.field(schema, side));
+  }
+
+  /** Like `of`, given the result of `field`. */
+  whole(schema: Schema, side: Side, json: JsonSchema): JsonSchema {
     return isOptional(schema, side) && !this.allows(json, "null") ? { anyOf: [json, { type: "null" }] } : json;
   }
 

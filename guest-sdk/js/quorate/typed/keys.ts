@@ -16,7 +16,7 @@ import type { Codecs } from "./codecs.ts";
 import { expected } from "./errors.ts";
 import type { Range } from "./host.ts";
 import type { JsonSchema } from "./json-schema.ts";
-import { checkedText } from "./scalars.ts";
+import { checkedText, SCALARS } from "./scalars.ts";
 
 export const ROUTING_KEY_BYTES_MAX = 1024;
 
@@ -82,8 +82,14 @@ export function decodeRoute(range: Range, route: Binary): string {
   return fromUtf8(route.slice(0, -TERMINATOR.length).replaceAll("\0\xff", "\0").slice(hashBytes));
 }
 
+/** The start of an integer part from 0 to 2^32 - 1, which four bytes complete. */
+export const SMALL_INTEGER = INTEGER_PART + u32(SIGN_BIT);
+/** The route of a plugin without routing keys, unless its group is sharded by hash. */
+export const EMPTY_ROUTE = TERMINATOR;
+
 export function encodePart(part: string | number | bigint): Binary {
   if (typeof part === "string") return TEXT_PART + text(part);
+  if (typeof part === "number" && part >>> 0 === part) return SMALL_INTEGER + u32(part);
   if (typeof part === "number") return INTEGER_PART + u32(Math.floor(part / HIGH_WORD) + SIGN_BIT) + u32(part);
   return INTEGER_PART + u32(Number(part >> 32n) + SIGN_BIT) + u32(Number(BigInt.asUintN(32, part)));
 }
@@ -94,9 +100,13 @@ export class KeyCodec {
   private readonly checkScalar;
   /** Whether a key is any string, which `text` already checks. */
   private readonly isText;
+  /** Whether a key is any safe integer. */
+  readonly isInteger;
   private readonly parts;
+  /** The forms of the parts, unless the host would render a key differently than its JSON Schema. */
+  readonly forms;
 
-  constructor(json: JsonSchema, { schemas, encoders }: Codecs) {
+  constructor(json: JsonSchema, { schemas, encoders, forms }: Codecs) {
     const { prefixItems, items } = schemas.resolve(json);
     this.parts = (prefixItems ?? [json]).map((part) => {
       const { "x-native": native, type } = schemas.resolve(part);
@@ -107,6 +117,9 @@ export class KeyCodec {
     });
     this.checkScalar = prefixItems ? undefined : this.parts[0]?.check;
     this.isText = this.checkScalar === checkedText;
+    this.isInteger = this.checkScalar !== undefined && this.checkScalar === SCALARS.integer?.encode;
+    const isRenderable = prefixItems?.length !== 1 && !this.parts.some(({ isBigInt }) => isBigInt);
+    this.forms = isRenderable ? (prefixItems ?? [json]).map((part) => forms.of(part)) : undefined;
   }
 
   encode(key: unknown): Binary {

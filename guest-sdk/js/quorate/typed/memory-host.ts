@@ -1,7 +1,7 @@
 // The host of unit tests.
 
-import { type Binary, fromBytes, toBytes } from "./binary.ts";
-import { type Host, KEY_BYTES_MAX, type Range, type RawStore } from "./host.ts";
+import { type Binary, fromBytes, textOrEmpty, toBytes, toUtf8 } from "./binary.ts";
+import { type Host, KEY_BYTES_MAX, type Range, type RawStore, type TextStore } from "./host.ts";
 import { pending, type Pending } from "./memory-messages.ts";
 import { DISPATCHER } from "./scheduler.ts";
 import type { Caller, LogLevel } from "./types.ts";
@@ -39,6 +39,18 @@ export class MemoryHost implements Host {
       if (reverse) pairs.reverse();
       return pairs.slice(0, limit).map(([key, value]) => ({ key: toBytes(key), value: value.slice() }));
     },
+  };
+
+  readonly text: TextStore = {
+    get: (key) => {
+      const value = this.store.get(key);
+      return value && textOrEmpty(value);
+    },
+    put: (key, value) => this.store.put(key, this.text.encode(value)),
+    // Shapes only save fuel, which the harness does not count.
+    scan: () => undefined,
+    encode: (text) => toBytes(toUtf8(text)),
+    decode: textOrEmpty,
   };
 
   readonly range: Range = { routingKey: () => undefined, positionOf: (key) => key, owns: () => true };

@@ -1,12 +1,11 @@
 // Messages and their answers in unit tests.
 
-import { NO_BYTES, toBytes } from "./binary.ts";
+import { NO_BYTES, textOrEmpty, toBytes } from "./binary.ts";
 import { invalid } from "./errors.ts";
 import { encodeContent, ENDPOINT_PREFIX, type HttpBody, type HttpContent, splitHttp } from "./http.ts";
 import { lossyText } from "./lossy-text.ts";
 import { PAYLOAD_BYTES_MAX, type RawOutcome, type Replies } from "./outcomes.ts";
-import { parseRequest, serialize } from "./requests.ts";
-import { stringify } from "./writers.ts";
+import { parseRequest, serialize, stringify } from "./requests.ts";
 
 const COMMAND_BYTES_MAX = 64 * 1024;
 const NAME = "[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?";
@@ -79,8 +78,8 @@ export function pending(
   if (command.length > COMMAND_BYTES_MAX) throw new RangeError(`a message exceeds ${COMMAND_BYTES_MAX} bytes`);
   const view: SentMessage = { to, origin: lossyText(origin), key: lossyText(key) };
   if (to.startsWith(ENDPOINT_PREFIX)) view.request = decodeRequest(command);
-  else view.command = parseRequest(command);
-  if (tag.length) view.callback = parseRequest(tag);
+  else view.command = parseRequest(command, textOrEmpty);
+  if (tag.length) view.callback = parseRequest(tag, textOrEmpty);
   return { view, origin, command, tag };
 }
 

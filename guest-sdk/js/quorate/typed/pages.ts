@@ -22,6 +22,8 @@ export const pageArgs = {
 export function page<K extends Schema, R extends Schema>(table: Table<K, R>): BuiltIn<Page<Output<K>, Output<R>>> {
   return new BuiltIn((schemas) => {
     const items = schemas.of({ key: table.key, value: table.row }, "output");
-    return { type: "object", properties: { rows: { type: "array", items }, next: NEXT }, required: ["rows"] };
+    const json = { type: "object", properties: { rows: { type: "array", items }, next: NEXT }, required: ["rows"] };
+    schemas.pages.set(json, table);
+    return json;
   });
 }

@@ -97,7 +97,7 @@ function compileMethod({ kind, name, signature, run }: MethodDefinition, codecs:
   const result = signature.result ? codecs.outgoing(signature.result) : NO_RESULT;
   const callback = stored && kind === "callback" ? compileCallback(name, signature.of, stored) : undefined;
   const handler = run as (ctx: object, args: unknown, outcome?: unknown) => unknown;
-  return { kind, name, description, routingKey, access, args, result, callback, run: handler };
+  return { kind, name, description, routingKey, access, args, stored, result, callback, run: handler };
 }
 
 function compileIndexes(table: CompiledTable, { options = {} }: Table, codecs: Codecs): CompiledIndex[] {

@@ -87,7 +87,7 @@ export function remote<
 
     const message = (args: unknown = {}) => {
       try {
-        const command = toBytes(head + write(args) + "}");
+        const command = toBytes(toUtf8(head + write(args) + "}"));
         return { command, key: keyOf ? keyOf(args as Record<string, unknown>) : NO_BYTES };
       } catch (error) {
         throw invalid(`arguments of the message ${name}`, error);

@@ -1,9 +1,9 @@
 // JSON as it crosses the plugin's boundary.
 
-import { fromBytes, fromUtf8, isShortAscii, toBytes } from "./binary.ts";
+import { type Binary, fromBytes, fromUtf8, isShortAscii, toBytes, toUtf8 } from "./binary.ts";
 import { expected } from "./errors.ts";
+import type { TextStore } from "./host.ts";
 import { isObject } from "./schema.ts";
-import { stringify } from "./writers.ts";
 
 const NESTING_LEVELS_MAX = 64;
 const BYTE_ORDER_MARK = "\xef\xbb\xbf";
@@ -11,6 +11,10 @@ const BYTE_ORDER_MARK = "\xef\xbb\xbf";
 interface Request extends Record<string, unknown> {
   method: string;
   args: Record<string, unknown>;
+}
+
+export function stringify(json: unknown): Binary {
+  return toUtf8(JSON.stringify(json));
 }
 
 export function serialize(json: unknown): Uint8Array {
@@ -52,15 +56,16 @@ export function parseJson(bytes: Uint8Array): unknown {
   }
 }
 
-/** Throws a Mismatch with an empty path if the request is malformed. */
-export function parseRequest(bytes: Uint8Array): Request {
-  const json = fromBytes(bytes);
+/** Throws a Mismatch with an empty path if the request is malformed. `decode` is that of `store-text`. */
+export function parseRequest(bytes: Uint8Array, decode: TextStore["decode"]): Request {
+  const text = decode(bytes);
+  const json = text || fromBytes(bytes);
   if (json.length > NESTING_LEVELS_MAX && nestsTooDeeply(json)) {
     expected(`at most ${NESTING_LEVELS_MAX} levels of arrays and objects`);
   }
   let request: unknown;
   try {
-    request = JSON.parse(isShortAscii(bytes) ? json : fromUtf8(withoutByteOrderMark(json)));
+    request = JSON.parse(text.startsWith("\ufeff") ? text.slice(1) : text);
   } catch {
     // Reported below, like any other malformed request.
   }

@@ -7,6 +7,7 @@ import { excerpt, invalid, invalidArguments, Mismatch, Rejection } from "./error
 import { type Host, type Range, Store } from "./host.ts";
 import { BUILD_TIMER, IndexBuilder, UPGRADE_TIMER } from "./index-builds.ts";
 import { decodeRoute, encodePosition, encodeRoute, readText, ROUTING_KEY_BYTES_MAX } from "./keys.ts";
+import { keepLayouts } from "./layouts.ts";
 import { operate } from "./operations.ts";
 import { ANSWER, decodeAnswer, outcomeOf } from "./outcomes.ts";
 import { BUILT_IN_CODES, describe, type Method, type Plugin } from "./plugin.ts";
@@ -63,6 +64,17 @@ export class Runtime {
     this.indexBuilder = new IndexBuilder(host, plugin.indexes);
     this.#queryContext = queryContexts(plugin, host, this.#current);
     this.#commandContext = commandContexts(plugin, host, this.#current, this.scheduler);
+    const position = { index: 0, ordinal: 0, timeMs: 0 };
+    const context = this.#commandContext("", position);
+    for (const sample of [
+      { method: "", args: {} },
+      { key: "", value: {} },
+      position,
+      context,
+      this.#queryContext(""),
+    ]) {
+      keepLayouts(Object.keys(sample));
+    }
     this.#description = toBytes(toUtf8(describe(plugin)));
   }
 
@@ -70,7 +82,7 @@ export class Runtime {
   call(bytes: Uint8Array, position?: Position): Uint8Array {
     let method, args, routingKey, route;
     try {
-      const request = parseRequest(bytes);
+      const request = parseRequest(bytes, this.host.text.decode);
       const kind = position ? "command" : "query";
       method = this.plugin.methods.get(request.method);
       if (method?.kind !== kind) return this.#callBuiltIn(request.method, request.args, position);
@@ -83,7 +95,7 @@ export class Runtime {
     }
     const result = method.run(this.#enter(routingKey, route, position), args);
     try {
-      return toBytes(method.result.write(result));
+      return this.host.text.encode(method.result.write(result));
     } catch (error) {
       throw invalid(`result of ${method.name}`, error);
     }
@@ -100,7 +112,7 @@ export class Runtime {
     const subject = () => `scheduled call ${JSON.stringify(readText(call.id, 0))}`;
     try {
       const answer = call.request[0] === ANSWER ? decodeAnswer(call.request) : undefined;
-      const request = parseRequest(answer ? answer.tag : call.request);
+      const request = parseRequest(answer ? answer.tag : call.request, this.host.text.decode);
       const method = this.#find(request.method, answer ? "callback" : "scheduled method");
       const outcome = answer && method.callback && outcomeOf(answer, method.callback.replies);
       const routingKey = decodeRoute(this.host.range, call.route);

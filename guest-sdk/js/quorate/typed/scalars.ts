@@ -20,6 +20,7 @@ export const INTEGER = /^(?:0|-?[1-9]\d{0,19})$/;
 const DECIMAL = /^-?(?:0|[1-9]\d*)(?:\.\d+)?$/;
 const DECIMAL_CHARACTERS_MAX = 100;
 const TIME = /^(\d{4}-\d\d-(\d\d)T\d\d:\d\d:[0-5]\d)(?:\.(\d+))?(Z|[+-](?:[01]\d|2[0-3]):[0-5]\d)$/;
+const WRITTEN_TIME_CHARACTERS = "2026-01-02T03:04:05.000Z".length;
 const TIME_MS_MIN = Date.parse("0001-01-01T00:00:00.000Z");
 export const TIME_MS_MAX = Date.parse("9999-12-31T23:59:59.999Z");
 
@@ -47,6 +48,10 @@ function checkedTime(time: unknown): Date {
 }
 
 function decodeTime(json: unknown): Date {
+  if (typeof json === "string" && json.length === WRITTEN_TIME_CHARACTERS) {
+    const time = new Date(json);
+    if (time.getTime() >= TIME_MS_MIN && time.toISOString() === json) return time;
+  }
   const match = typeof json === "string" ? TIME.exec(json.toUpperCase()) : null;
   const [, local = "", day, fraction = "", offset = ""] = match ?? [];
   // Date rolls February 30 and 24:00 over to another day.

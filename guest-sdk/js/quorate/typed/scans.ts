@@ -53,15 +53,14 @@ function encodeOption({ subject, keys }: Order, option: string, value: unknown):
 const higher = (one: Binary, other: Binary) => (one > other ? one : other);
 const lower = (one: Binary, other: Binary) => (one < other ? one : other);
 
-/** Yields batches of the pairs under `base` that satisfy `options` and follow `cursor`. */
-export function scanRange(
+/** Returns the start and the end of the store keys under `base` that satisfy `options` and follow `cursor`. */
+export function keyRange(
   store: Store,
   order: Order,
   base: Binary,
   { prefix, gt, gte, lt, lte, reverse = false }: RangeOptions<unknown>,
   cursor?: Binary,
-  batch?: number,
-): Generator<Pair[], void> {
+): [start: Binary, end: Binary] {
   let start = prefix === undefined ? base : base + encodeOption(order, "prefix", prefix);
   let end = start + AFTER_ALL_PARTS;
   if (gt !== undefined) start = higher(start, base + encodeOption(order, "gt", gt) + AFTER_ALL_PARTS);
@@ -75,13 +74,33 @@ export function scanRange(
   }
   if (start.length > KEY_BYTES_MAX) start = store.shortBound(start);
   if (end.length > KEY_BYTES_MAX) end = store.shortBound(end);
-  return store.batches(start, end, reverse, batch);
+  return [start, end];
+}
+
+/** Yields batches of the pairs in a `keyRange`. */
+export function scanRange(
+  store: Store,
+  order: Order,
+  base: Binary,
+  options: RangeOptions<unknown>,
+  cursor?: Binary,
+  batch?: number,
+): Generator<Pair[], void> {
+  const { reverse = false } = options;
+  return store.batches(...keyRange(store, order, base, options, cursor), reverse, batch);
 }
 
 /** A table or an index under one routing key. A pair's key determines its order, and its value is the stored row. */
 export interface Rows<P extends Pair> {
   scan(base: Binary, options: RangeOptions<unknown>, cursor?: Binary, batch?: number): Iterable<P[]>;
   decode(pair: P, baseBytes: number): { key: unknown; value: unknown };
+  /** Returns the same page as `scan` and `decode` would give, if the host can check its rows. */
+  checkedPage?(
+    base: Binary,
+    options: RangeOptions<unknown>,
+    cursor: Binary | undefined,
+    limit: number,
+  ): Page<unknown, unknown> | undefined;
 }
 
 /** Large rows end a page early, so fetching a whole page at once could waste much fuel. */
@@ -101,6 +120,8 @@ export function readPage<P extends Pair>(
   if (after !== undefined && (cursor === undefined || baseBytes + cursor.length > KEY_BYTES_MAX)) {
     throw invalidArguments(new Mismatch("expected the `next` cursor of a page", ["after"]));
   }
+  const checked = source.checkedPage?.(base, options, cursor, limit);
+  if (checked) return checked;
   const rows: { key: unknown; value: unknown }[] = [];
   let last: Pair | undefined;
   let valueBytes = 0;

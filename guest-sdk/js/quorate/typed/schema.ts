@@ -4,7 +4,7 @@ import { expected, Mismatch, within } from "./errors.ts";
 import type { JsonSchema, JsonSchemas, Side } from "./json-schema.ts";
 import type { Convert } from "./scalars.ts";
 import { isStructural, zodRewrites } from "./zod-adapter.ts";
-import { objectPrecheck, type Precheck, zodPrecheck } from "./zod-prechecks.ts";
+import { fieldRules, NO_RULES, type Rules, zodRules } from "./zod-rules.ts";
 
 interface Validation {
   value?: unknown;
@@ -73,9 +73,7 @@ export const unchanged: Convert = (value) => value;
 /** Returns a function that applies a schema's checks and defaults. It may leave the structure to a converter. */
 export function validator(schema: Schema): Convert {
   if (schema instanceof BuiltIn || !needsValidation(schema)) return unchanged;
-  const validate = isStandard(schema) ? standardValidator(schema) : fieldsValidator(schema);
-  const passes = precheck(schema);
-  return passes ? (value) => (passes(value) ? value : validate(value)) : validate;
+  return isStandard(schema) ? standardValidator(schema) : fieldsValidator(schema);
 }
 
 function needsValidation(schema: Schema): boolean {
@@ -83,11 +81,10 @@ function needsValidation(schema: Schema): boolean {
   return isStandard(schema) ? !isStructural(schema) : Object.values(schema).some(needsValidation);
 }
 
-function precheck(schema: Schema): Precheck | undefined {
-  if (schema instanceof BuiltIn) return undefined;
-  if (isStandard(schema)) return zodPrecheck(schema);
-  const fields = Object.entries(schema).filter(([, field]) => needsValidation(field));
-  return objectPrecheck(fields, precheck);
+/** Returns undefined if only the schema's library can validate it. */
+export function rulesOf(schema: Schema): Rules | undefined {
+  if (schema instanceof BuiltIn || !needsValidation(schema)) return NO_RULES;
+  return isStandard(schema) ? zodRules(schema) : fieldRules(schema, rulesOf);
 }
 
 /** Whether validation applies defaults or normalizes values. Only zod can be inspected; others give `otherwise`. */

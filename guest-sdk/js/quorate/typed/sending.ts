@@ -22,11 +22,11 @@ export function sending({ methods }: Plugin, host: Host, current: { routingKey: 
     }
     let tag;
     try {
-      tag = callback.tagHead + callback.writeArgs(args ?? {}) + "}";
+      tag = host.text.encode(callback.tagHead + callback.writeArgs(args ?? {}) + "}");
     } catch (error) {
       throw invalid(`arguments of the callback ${name}`, error);
     }
-    if (tag.length <= TAG_BYTES_MAX) return toBytes(tag);
+    if (tag.length <= TAG_BYTES_MAX) return tag;
     throw new RangeError(
       `the callback ${name} and its arguments exceed ${TAG_BYTES_MAX} bytes; keep the data in a table`,
     );

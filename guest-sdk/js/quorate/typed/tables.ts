@@ -1,12 +1,16 @@
-import { type Binary, fromBytes, fromUtf8, isShortAscii, toBytes } from "./binary.ts";
+import { type Binary, fromBytes, fromUtf8, NO_BYTES, toBytes, u32 } from "./binary.ts";
 import type { Codecs } from "./codecs.ts";
 import { invalid, Mismatch } from "./errors.ts";
-import type { Pair, Store } from "./host.ts";
+import { reviver } from "./generators.ts";
+import { type Host, type Pair, Store } from "./host.ts";
 import type { Index } from "./index-definitions.ts";
 import type { IndexState } from "./index-state.ts";
-import { KeyCodec, ROUTES, ROW, text } from "./keys.ts";
-import { type Page, type PageOptions, type RangeOptions, readPage, type Rows, scanRange } from "./scans.ts";
-import { type Output, rewrites, type Schema, unchanged, validator } from "./schema.ts";
+import type { JsonSchema } from "./json-schema.ts";
+import { EMPTY_ROUTE, KeyCodec, ROUTES, ROW, SMALL_INTEGER, text } from "./keys.ts";
+import { type CheckedRows, lazyPage } from "./lazy-pages.ts";
+import { rowShape } from "./row-shapes.ts";
+import { keyRange, type Page, type PageOptions, type RangeOptions, readPage, type Rows, scanRange } from "./scans.ts";
+import { type Output, rewrites, type Schema, unchanged } from "./schema.ts";
 
 /** The declaration of a table. Methods reach its rows through `ctx.db`. */
 export interface Table<K extends Schema = Schema, R extends Schema = Schema, I = Record<string, Index>> {
@@ -75,57 +79,113 @@ function sameKey(a: unknown, b: unknown): boolean {
   return Array.isArray(a) && Array.isArray(b) ? a.every((part, at) => part === b[at]) : a === b;
 }
 
-export function parseRow(bytes: Uint8Array): unknown {
-  return JSON.parse(isShortAscii(bytes) ? fromBytes(bytes) : fromUtf8(fromBytes(bytes)));
+/** Explains why a row has no text: throws if it is not UTF-8, and otherwise returns the empty string. */
+function damaged(row: Uint8Array): string {
+  return fromUtf8(fromBytes(row));
 }
 
-export function compileTable(name: string, { key, row }: Table, codecs: Codecs) {
-  const keyJson = codecs.stored(key).json;
+/** Where a table's changes go. */
+export interface RowWriter {
+  put(storeKey: Uint8Array, row: string): void;
+  delete(storeKey: Uint8Array): void;
+}
+
+/** `entries` decodes whole batches, so the first is small in case the loop ends early. Each doubles the last. */
+const FIRST_BATCH_ROWS = 8;
+const BATCH_ROWS_MAX = 128;
+
+/** Returns undefined if the table has no shape. Reading checks a key's type, but does not validate it. */
+function checkedRows(
+  { key, row }: Table,
+  keys: KeyCodec,
+  rowJson: JsonSchema,
+  codecs: Codecs,
+): CheckedRows | undefined {
+  const form = codecs.validatedForm(row, rowJson);
+  const shape = form && keys.forms && rowShape(keys.forms, form);
+  if (!shape) return undefined;
+  const revive = reviver(form);
+  return { key, row, shape, decode: (json) => revive(JSON.parse(json)) as ReturnType<CheckedRows["decode"]> };
+}
+
+export function compileTable(name: string, table: Table, codecs: Codecs) {
+  const keyJson = codecs.stored(table.key).json;
   const keys = new KeyCodec(keyJson, codecs);
-  if (rewrites(key, false)) throw new Error(KEY_CHANGED);
+  if (rewrites(table.key, false)) throw new Error(KEY_CHANGED);
   const [subject, tag] = [`table ${name}`, ROW + text(name)];
-  return { name, subject, tag, keyJson, keys, validateKey: validator(key), row: codecs.stored(row) };
+  const [validateKey, row] = [codecs.keyValidator(table.key, keyJson), codecs.stored(table.row)];
+  return { name, subject, tag, keyJson, keys, validateKey, row, checked: checkedRows(table, keys, row.json, codecs) };
 }
 
 export type CompiledTable = ReturnType<typeof compileTable>;
 
 export class TableAccess implements TableWriter<unknown, unknown>, Rows<Pair> {
+  private readonly store;
+  private readonly text;
+  /** A store key in which only the last four bytes depend on the row's key, which spares encoding it. */
+  private readonly smallKey;
+
   constructor(
     private readonly table: CompiledTable,
-    private readonly store: Store,
+    { store, text }: Pick<Host, "store" | "text">,
     private readonly scope: Scope,
-  ) {}
+    private readonly writer: RowWriter = { put: text.put, delete: (key) => store.delete(key) },
+  ) {
+    this.store = new Store(store);
+    this.text = text;
+    if (!table.keys.isInteger) return;
+    const bytes = toBytes(ROUTES + EMPTY_ROUTE + table.tag + SMALL_INTEGER + u32(0));
+    this.smallKey = { bytes, end: new DataView(bytes.buffer, bytes.length - Uint32Array.BYTES_PER_ELEMENT) };
+  }
 
   get(key: unknown): unknown {
-    const storeKey = this.storeKey(key);
-    const value = this.store.raw.get(storeKey);
+    const json = this.text.get(this.storeKey(key));
+    if (json === undefined || json === null) return undefined;
     try {
-      return value ? this.table.row.decode(parseRow(value)) : undefined;
+      return this.table.row.decode(JSON.parse(json || damaged(this.store.raw.get(this.storeKey(key)) ?? NO_BYTES)));
     } catch (error) {
-      throw this.outdated(storeKey, error);
+      throw this.outdated(this.storeKey(key), error);
     }
   }
 
   put(key: unknown, row: unknown): void {
-    this.requireWritable();
+    if (!this.scope.writable) this.refuseChange();
     if (this.table.validateKey !== unchanged) this.validateKey(key);
-    const storeKey = this.storeKey(key);
+    let json;
     try {
-      this.store.raw.put(storeKey, toBytes(this.table.row.write(row)));
+      json = this.table.row.write(row);
     } catch (error) {
-      throw invalid(this.describe(storeKey), error);
+      throw invalid(this.describe(this.storeKey(key)), error);
     }
+    this.writer.put(this.storeKey(key), json);
   }
 
   delete(key: unknown): void {
-    this.requireWritable();
-    this.store.raw.delete(this.storeKey(key));
+    if (!this.scope.writable) this.refuseChange();
+    this.writer.delete(this.storeKey(key));
   }
 
   *entries(options: RangeOptions<unknown> = {}): Generator<{ key: unknown; value: unknown }, void> {
     const base = this.base();
     const baseBytes = base.length;
-    for (const pairs of this.scan(base, options)) for (const pair of pairs) yield this.decode(pair, baseBytes);
+    // The loop may change the options.
+    const bounds = keyRange(this.store, this.table, base, options);
+    const { reverse = false } = options;
+    for (let limit = FIRST_BATCH_ROWS; ; limit = Math.min(2 * limit, BATCH_ROWS_MAX)) {
+      const batch = this.checkedScan(bounds, limit, reverse, baseBytes);
+      if (!batch) break;
+      const rows = batch.table.decode(batch.rows);
+      const last = rows.at(-1);
+      if (!last) return;
+      // Scans again even if no rows followed, because the loop may add some.
+      const key = base + this.table.keys.encode(last.key);
+      if (reverse) bounds[1] = key;
+      else bounds[0] = this.store.after(key);
+      yield* rows;
+    }
+    for (const pairs of this.store.batches(...bounds, reverse)) {
+      for (const pair of pairs) yield this.decode(pair, baseBytes);
+    }
   }
 
   page(options: PageOptions<unknown> = {}): Page<unknown, unknown> {
@@ -141,6 +201,23 @@ export class TableAccess implements TableWriter<unknown, unknown>, Rows<Pair> {
     return scanRange(this.store, this.table, base, options, cursor, batch);
   }
 
+  checkedPage(base: Binary, options: RangeOptions<unknown>, cursor: Binary | undefined, limit: number) {
+    if (!this.table.checked) return undefined;
+    const bounds = keyRange(this.store, this.table, base, options, cursor);
+    const page = this.checkedScan(bounds, limit, options.reverse ?? false, base.length);
+    return (
+      page && lazyPage(page.table, page.rows, page.next ? btoa(fromBytes(page.next).slice(base.length)) : undefined)
+    );
+  }
+
+  /** Returns undefined unless the host has checked the rows. */
+  private checkedScan([start, end]: [Binary, Binary], limit: number, reverse: boolean, baseBytes: number) {
+    const table = this.table.checked;
+    const page =
+      table && start < end && this.text.scan(toBytes(start), toBytes(end), limit, reverse, baseBytes, table.shape);
+    return page ? { table, rows: page.rows, next: page.next } : undefined;
+  }
+
   private validateKey(key: unknown): void {
     try {
       const valid = this.table.validateKey(key);
@@ -151,9 +228,14 @@ export class TableAccess implements TableWriter<unknown, unknown>, Rows<Pair> {
     }
   }
 
-  /** Remembers the last key, because methods often write the row that they have just read. Tuples are mutable. */
+  /** The next call may overwrite the result, so use it before any of the plugin's code runs. */
   private storeKey(key: unknown): Uint8Array {
-    const { scope, table } = this;
+    const { scope, table, smallKey } = this;
+    if (smallKey && typeof key === "number" && key >>> 0 === key && scope.route === EMPTY_ROUTE) {
+      smallKey.end.setUint32(0, key);
+      return smallKey.bytes;
+    }
+    // Methods often write the row that they have just read. Tuples are mutable.
     const isLast = scope.lastTable === table && scope.lastKey === key && typeof key !== "object";
     if (isLast && scope.lastStoreKey) return scope.lastStoreKey;
     try {
@@ -170,14 +252,17 @@ export class TableAccess implements TableWriter<unknown, unknown>, Rows<Pair> {
     const { keys, row } = this.table;
     const key = fromBytes(pair.key).slice(baseBytes);
     try {
-      return { key: keys.decode(key), value: row.decode(parseRow(pair.value)) };
+      return {
+        key: keys.decode(key),
+        value: row.decode(JSON.parse(this.text.decode(pair.value) || damaged(pair.value))),
+      };
     } catch (error) {
       throw this.outdated(pair.key, error);
     }
   }
 
-  private requireWritable(): void {
-    if (!this.scope.writable) throw new TypeError(`a query cannot change table ${this.table.name}; use a command`);
+  private refuseChange(): never {
+    throw new TypeError(`a query cannot change table ${this.table.name}; use a command`);
   }
 
   private describe(storeKey: Uint8Array): string {

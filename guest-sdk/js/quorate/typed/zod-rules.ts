@@ -1,0 +1,141 @@
+// Extracts the checks and defaults of simple zod schemas, which generated code applies for a fraction of zod's fuel.
+
+import { NATIVES } from "./scalars.ts";
+import type { StandardSchema } from "./schema.ts";
+
+/** All that validation does to a value, apart from checking the structure that its JSON Schema describes. */
+export interface Rules {
+  /** Inclusive bounds of a number, or of the length of a string or an array. */
+  min?: number | bigint;
+  max?: number | bigint;
+  /** Exclusive bounds of a number. */
+  above?: number | bigint;
+  below?: number | bigint;
+  /** Runs zod on a scalar with other checks, such as a pattern. True if it accepts the value, and keeps it. */
+  passes?: (value: unknown) => boolean;
+  /** Returns the value of an absent field. */
+  fallback?: () => unknown;
+  fields?: Map<string, Rules>;
+  items?: Rules;
+}
+
+export const NO_RULES: Rules = {};
+
+interface Check {
+  check?: string;
+  format?: string;
+  minimum?: number;
+  maximum?: number;
+  length?: number;
+  value?: unknown;
+  inclusive?: boolean;
+}
+
+interface Definition extends Check {
+  type: string;
+  checks?: { _zod: { def: Check } }[];
+  coerce?: boolean;
+  catchall?: unknown;
+  /** A getter, which calls the function of a default, or copies its value. */
+  defaultValue: unknown;
+  innerType: StandardSchema;
+  element: StandardSchema;
+  shape: Record<string, StandardSchema>;
+}
+
+type ZodSchema = StandardSchema & { _zod: { def: Definition }; meta?: () => object | undefined };
+
+/** Other metadata could replace the structure in the JSON Schema, which would then differ from zod's. */
+const ANNOTATIONS = ["id", "title", "description", "examples", "deprecated"];
+const FORMATS: Partial<Record<string, Rules>> = {
+  safeint: {},
+  int32: { min: -(2 ** 31), max: 2 ** 31 - 1 },
+  uint32: { min: 0, max: 2 ** 32 - 1 },
+  int64: { max: 2n ** 63n - 1n },
+  uint64: { min: 0n },
+};
+
+function limitsOf({ check, format = "", minimum, maximum, length, value, inclusive }: Check): Rules | undefined {
+  if (check === "number_format" || check === "bigint_format") return FORMATS[format];
+  if (minimum !== undefined && check === "min_length") return { min: minimum };
+  if (maximum !== undefined && check === "max_length") return { max: maximum };
+  if (length !== undefined && check === "length_equals") return { min: length, max: length };
+  if (typeof value !== "number" && typeof value !== "bigint") return undefined;
+  if (check === "greater_than") return inclusive ? { min: value } : { above: value };
+  if (check === "less_than") return inclusive ? { max: value } : { below: value };
+  return undefined;
+}
+
+function bounds(checks: Check[]): Rules | undefined {
+  const rules: Rules = {};
+  for (const limits of checks.map(limitsOf)) {
+    if (!limits) return undefined;
+    for (const name of ["min", "max", "above", "below"] as const) {
+      const [known, limit] = [rules[name], limits[name]];
+      if (limit === undefined) continue;
+      if (typeof limit === "number" && !Number.isFinite(limit)) return undefined;
+      const isLower = name === "min" || name === "above";
+      if (known === undefined || (isLower ? limit > known : limit < known)) rules[name] = limit;
+    }
+  }
+  return rules;
+}
+
+/** Returns undefined if a field has no rules. */
+export function fieldRules<S>(
+  schemas: Record<string, S>,
+  rulesOf: (schema: S) => Rules | undefined,
+): Rules | undefined {
+  const fields = new Map<string, Rules>();
+  for (const [name, schema] of Object.entries(schemas)) {
+    const rules = rulesOf(schema);
+    // Continuing would take exponential time for mutually recursive types.
+    if (!rules) return undefined;
+    fields.set(name, rules);
+  }
+  return { fields };
+}
+
+function keeps(schema: StandardSchema, value: unknown): boolean {
+  const result = schema["~standard"].validate(value);
+  return "value" in result && !result.issues && result.value === value;
+}
+
+function hasFallback({ fallback, fields = new Map<string, Rules>(), items }: Rules): boolean {
+  return fallback !== undefined || [...fields.values(), ...(items ? [items] : [])].some(hasFallback);
+}
+
+function hasOwnStructure(schema: ZodSchema, type: string): boolean {
+  const known: Record<string, unknown> = type === "string" ? NATIVES.decimal : type === "custom" ? NATIVES.bytes : {};
+  const metadata = Object.entries(schema.meta?.() ?? {});
+  return metadata.every(([key, value]) => ANNOTATIONS.includes(key) || known[key] === value);
+}
+
+/** Returns undefined for another library's schema, and for any type or check that is not known to be simple. */
+export function zodRules(schema: StandardSchema, outer: unknown[] = []): Rules | undefined {
+  if (schema["~standard"].vendor !== "zod" || outer.includes(schema)) return undefined;
+  const { def } = (schema as ZodSchema)._zod;
+  if (def.coerce || def.catchall || !hasOwnStructure(schema as ZodSchema, def.type)) return undefined;
+  const nested = (inner: StandardSchema) => zodRules(inner, [...outer, schema]);
+  // A format, such as z.int() or z.email(), is its own first check.
+  const checks = [...(def.check ? [def] : []), ...(def.checks ?? []).map(({ _zod }) => _zod.def)];
+  const isBytes = def.type === "custom" && "x-native" in ((schema as ZodSchema).meta?.() ?? {});
+  if (isBytes || ["string", "number", "bigint", "date"].includes(def.type)) {
+    const isBounded = !isBytes && (def.type !== "date" || !checks.length);
+    return (isBounded ? bounds(checks) : undefined) ?? { passes: (value) => keeps(schema, value) };
+  }
+  if (def.type === "array") {
+    const [items, rules] = [nested(def.element), bounds(checks)];
+    return items && rules && { ...rules, items };
+  }
+  if (checks.length) return undefined;
+  if (["boolean", "enum", "literal", "null"].includes(def.type)) return {};
+  if (def.type === "object") return fieldRules(def.shape, nested);
+  if (!["default", "nullable", "optional"].includes(def.type)) return undefined;
+  const inner = nested(def.innerType);
+  // zod applies no defaults within a default, and its versions differ in what a wrapper does to one.
+  if (!inner || inner.fallback || (def.type === "default" && hasFallback(inner))) return undefined;
+  if (def.type === "default") return { ...inner, fallback: () => def.defaultValue };
+  // `exactOptional` has the same type, but rejects undefined.
+  return "issues" in schema["~standard"].validate(def.type === "nullable" ? null : undefined) ? undefined : inner;
+}
