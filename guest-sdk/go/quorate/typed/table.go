@@ -53,14 +53,16 @@ func (t Table[K, V]) TryPut(ctx Writer, key K, row V) error {
 	// A key without a JSON form would make every page that contains it trap.
 	codec.For[K]().Encode(key, "a key of table", t.table.name)
 	storeKey := t.table.storeKey(ctx, keyParts(&key))
-	encoded := codec.For[V]().Encode(row, "a row of table", t.table.name)
-	if len(t.table.indexes) > 0 {
-		fields, _ := encoded.(codec.Object)
-		if err := t.table.updateIndexes(ctx.indexes(), storeKey, fields); err != nil {
-			return err
-		}
-		ctx.indexes().ensureStored(t.table.plugin)
+	if len(t.table.indexes) == 0 {
+		rawStore.Put(storeKey, codec.Marshal(row, "a row of table", t.table.name))
+		return nil
 	}
+	encoded := codec.For[V]().Encode(row, "a row of table", t.table.name)
+	fields, _ := encoded.(codec.Object)
+	if err := t.table.updateIndexes(ctx.indexes(), storeKey, fields); err != nil {
+		return err
+	}
+	ctx.indexes().ensureStored(t.table.plugin)
 	rawStore.Put(storeKey, codec.Append(nil, encoded))
 	return nil
 }

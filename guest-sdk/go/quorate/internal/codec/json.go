@@ -232,6 +232,20 @@ func Append(out []byte, value any) []byte {
 	return append(out, "null"...)
 }
 
+// plainLength returns the length of the longest prefix that is valid UTF-8 and needs no escapes in a JSON string.
+func plainLength(text string) (length int) {
+	for length < len(text) {
+		if c := text[length]; c-' ' < utf8.RuneSelf-' ' && c != '"' && c != '\\' {
+			length++
+		} else if _, size := utf8.DecodeRuneInString(text[length:]); size > 1 {
+			length += size
+		} else {
+			break
+		}
+	}
+	return length
+}
+
 // appendText replaces invalid UTF-8, which error messages can contain.
 func appendText(out []byte, text string) []byte {
 	out = append(out, '"')

@@ -23,12 +23,30 @@ const (
 // A Decimal is an exact decimal number.
 type Decimal string
 
+// A form tells the direct reader and writer how to handle a scalar.
+type form int
+
+const (
+	otherForm form = iota // neither does
+	integerForm
+	quotedIntegerForm
+	textForm
+	booleanForm
+	timeForm
+	floatForm   // the reader calls decode with a number
+	encodedForm // the reader calls decode with a string
+)
+
 // A scalar converts a type without parts. Both conversions report whether the value is valid.
 type scalar struct {
+	form     form
 	expected string
 	schema   Object
 	decode   func(from any, to reflect.Value) bool
 	encode   func(from reflect.Value) (any, bool)
+	// lowest and highest bound an integer. lowest is 0 exactly if it is unsigned.
+	lowest, highest int64
+	values          []string // of an enum
 }
 
 type textual interface {
@@ -43,11 +61,12 @@ func scalarOf(source reflect.Type) *scalar {
 	zero := reflect.New(source)
 	switch value := zero.Interface().(type) {
 	case *None:
-		return &scalar{"null", ofType("null"),
-			func(from any, _ reflect.Value) bool { return from == nil },
-			func(reflect.Value) (any, bool) { return nil, true }}
+		return &scalar{form: otherForm, expected: "null", schema: ofType("null"),
+			decode: func(from any, _ reflect.Value) bool { return from == nil },
+			encode: func(reflect.Value) (any, bool) { return nil, true }}
 	case *Decimal:
 		decimal := text(`a decimal string such as "19.90"`, ofType("string").With("format", "decimal"), isDecimal)
+		decimal.form = encodedForm
 		decimal.encode = func(from reflect.Value) (any, bool) {
 			if from.Len() == 0 {
 				return "0", true
@@ -56,13 +75,13 @@ func scalarOf(source reflect.Type) *scalar {
 		}
 		return decimal
 	case *time.Time:
-		return &scalar{"an RFC 3339 time in the years 0001 to 9999", ofType("string").With("format", "date-time"),
-			decodeTime, encodeTime}
+		return &scalar{form: timeForm, expected: "an RFC 3339 time in the years 0001 to 9999", schema: ofType("string").With("format", "date-time"),
+			decode: decodeTime, encode: encodeTime}
 	case interface{ EnumValues() []string }:
 		return enum(source, value.EnumValues())
 	case textual:
 		checkEmbedding(source)
-		return &scalar{"a valid " + source.Name() + " as a string", ofType("string"), decodeTextual, encodeTextual}
+		return &scalar{expected: "a valid " + source.Name() + " as a string", schema: ofType("string"), decode: decodeTextual, encode: encodeTextual}
 	case json.Marshaler:
 		return nil
 	}
@@ -70,24 +89,28 @@ func scalarOf(source reflect.Type) *scalar {
 	case kind == reflect.String:
 		return text("a string of valid Unicode", ofType("string"), utf8.ValidString)
 	case kind == reflect.Bool:
-		return &scalar{"true or false", ofType("boolean"), func(from any, to reflect.Value) bool {
+		return &scalar{form: booleanForm, expected: "true or false", schema: ofType("boolean"), decode: func(from any, to reflect.Value) bool {
 			flag, ok := from.(bool)
 			to.SetBool(flag)
 			return ok
-		}, func(from reflect.Value) (any, bool) { return from.Bool(), true }}
+		}, encode: func(from reflect.Value) (any, bool) { return from.Bool(), true }}
 	case kind == reflect.Int64 || kind == reflect.Uint64:
-		return &scalar{"a decimal string in the range of " + kind.String(), ofType("string").With("format", kind.String()),
-			decode64, func(from reflect.Value) (any, bool) { return formatInteger(from), true }}
+		var lowest int64
+		if kind == reflect.Int64 {
+			lowest = math.MinInt64
+		}
+		return &scalar{form: quotedIntegerForm, lowest: lowest, highest: math.MaxInt64, expected: "a decimal string in the range of " + kind.String(), schema: ofType("string").With("format", kind.String()),
+			decode: decode64, encode: func(from reflect.Value) (any, bool) { return formatInteger(from), true }}
 	case zero.Elem().CanInt():
 		highest := int64(math.MaxInt64) >> (64 - source.Bits())
 		return integer(max(-highest-1, -MaxInteger), min(highest, MaxInteger))
 	case zero.Elem().CanUint():
 		return integer(0, int64(min(uint64(math.MaxUint64)>>(64-source.Bits()), MaxInteger)))
 	case zero.Elem().CanFloat():
-		return &scalar{"a finite number", ofType("number"), decodeFloat, encodeFloat}
+		return &scalar{form: floatForm, expected: "a finite number", schema: ofType("number"), decode: decodeFloat, encode: encodeFloat}
 	case kind == reflect.Slice && source.Elem().Kind() == reflect.Uint8 && source != reflect.TypeFor[JSON]():
-		return &scalar{"standard base64 with padding", ofType("string").With("contentEncoding", "base64"), decodeBytes,
-			func(from reflect.Value) (any, bool) { return base64.StdEncoding.EncodeToString(from.Bytes()), true }}
+		return &scalar{form: encodedForm, expected: "standard base64 with padding", schema: ofType("string").With("contentEncoding", "base64"), decode: decodeBytes,
+			encode: func(from reflect.Value) (any, bool) { return base64.StdEncoding.EncodeToString(from.Bytes()), true }}
 	}
 	return nil
 }
@@ -111,11 +134,11 @@ func checkEmbedding(source reflect.Type) {
 }
 
 func text(expected string, schema Object, valid func(string) bool) *scalar {
-	return &scalar{expected, schema, func(from any, to reflect.Value) bool {
+	return &scalar{form: textForm, expected: expected, schema: schema, decode: func(from any, to reflect.Value) bool {
 		text, ok := from.(string)
 		to.SetString(text)
 		return ok && valid(text)
-	}, func(from reflect.Value) (any, bool) { return from.String(), valid(from.String()) }}
+	}, encode: func(from reflect.Value) (any, bool) { return from.String(), valid(from.String()) }}
 }
 
 func enum(source reflect.Type, values []string) *scalar {
@@ -126,8 +149,10 @@ func enum(source reflect.Type, values []string) *scalar {
 	for _, value := range values {
 		list = append(list, value)
 	}
-	return text("one of "+string(Append(nil, list)), ofType("string").With("enum", list),
+	s := text("one of "+string(Append(nil, list)), ofType("string").With("enum", list),
 		func(text string) bool { return slices.Contains(values, text) })
+	s.values = values
+	return s
 }
 
 func isDecimal(text string) bool {
@@ -145,7 +170,7 @@ func integer(lowest, highest int64) *scalar {
 	if highest < MaxInteger {
 		schema = schema.With("maximum", Raw(high))
 	}
-	return &scalar{"an integer from " + low + " to " + high, schema, decodeInteger, func(from reflect.Value) (any, bool) {
+	return &scalar{form: integerForm, lowest: lowest, highest: highest, expected: "an integer from " + low + " to " + high, schema: schema, decode: decodeInteger, encode: func(from reflect.Value) (any, bool) {
 		if from.CanUint() {
 			return Raw(formatInteger(from)), from.Uint() <= MaxInteger
 		}
@@ -239,7 +264,7 @@ func decodeTime(from any, to reflect.Value) bool {
 
 func encodeTime(from reflect.Value) (any, bool) {
 	value := from.Interface().(time.Time)
-	return value.UTC().Format("2006-01-02T15:04:05.000Z"), ValidTime(value)
+	return value.UTC().Format(timeLayout), ValidTime(value)
 }
 
 // ValidTime reports whether a time has a JSON form.

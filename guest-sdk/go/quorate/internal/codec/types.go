@@ -41,14 +41,32 @@ type Type struct {
 	fields []field
 	// isDerived marks a result of AsTuple, whose source has another form.
 	isDerived bool
+	// hasOddName marks a record in which a field's name needs escapes.
+	hasOddName bool
+	// required has a bit for each of a record's first 64 fields that is not optional.
+	required uint64
 }
 
 type field struct {
 	*Type
 	name                         string
+	label                        string // "name":
 	index                        []int
 	tag                          reflect.StructTag
 	optional, omitEmpty, routing bool
+}
+
+// of returns the field of a struct.
+func (f *field) of(record reflect.Value) reflect.Value {
+	for _, i := range f.index {
+		record = record.Field(i)
+	}
+	return record
+}
+
+func (f *field) omits(value reflect.Value) bool {
+	return f.optional && value.IsZero() ||
+		f.omitEmpty && (value.Kind() == reflect.Slice || value.Kind() == reflect.Map) && value.Len() == 0
 }
 
 // The cache saves fuel on every row after the first. It never affects a result.
@@ -179,6 +197,10 @@ func (a analysis) addFields(t *Type, source reflect.Type, parent []int, parentPa
 		}
 		if t.hasField(f.name) {
 			panic(fmt.Sprintf("%s: another field is also named %q", path, f.name))
+		}
+		f.label, t.hasOddName = `"`+f.name+`":`, t.hasOddName || plainLength(f.name) < len(f.name)
+		if !f.optional {
+			t.required |= 1 << len(t.fields)
 		}
 		t.fields = append(t.fields, f)
 	}

@@ -25,6 +25,8 @@ func (e *Error) Error() string {
 	return e.Path() + ": " + e.Problem
 }
 
+func (e *Error) fail(role, name string) { panic(fmt.Sprintf("cannot encode %s %s: %v", role, name, e)) }
+
 func expected(what string) *Error { return &Error{Problem: "expected " + what} }
 
 // in shortens the name, which a client may have chosen.
@@ -38,18 +40,6 @@ func (e *Error) at(index int) *Error {
 // Decode stores a JSON value in the zero value that pointer points to. Unknown fields are errors if strict is set.
 func (t *Type) Decode(from, pointer any, strict bool) *Error {
 	return t.decode(from, reflect.ValueOf(pointer).Elem(), strict)
-}
-
-// Unmarshal parses and decodes JSON text, and ignores unknown fields.
-func Unmarshal[T any](text []byte) (value T, err error) {
-	parsed, err := Parse(text)
-	if err != nil {
-		return value, err
-	}
-	if err := For[T]().Decode(parsed, &value, false); err != nil {
-		return value, err
-	}
-	return value, nil
 }
 
 func (t *Type) decode(from any, to reflect.Value, strict bool) *Error {
@@ -134,7 +124,7 @@ func (t *Type) decodeRecord(from Object, to reflect.Value, strict bool) *Error {
 func (t *Type) Encode(value any, role, name string) any {
 	encoded, err := t.encode(reflect.ValueOf(value), 0)
 	if err != nil {
-		panic(fmt.Sprintf("cannot encode %s %s: %v", role, name, err))
+		err.fail(role, name)
 	}
 	return encoded
 }
@@ -151,11 +141,6 @@ func Request[A any](method string, args A) ([]byte, Object) {
 		panic(fmt.Sprintf("cannot encode the arguments of %s: %v", method, err))
 	}
 	return Append(nil, Object{{"method", method}, {"args", object}}), object
-}
-
-// Marshal is like [Type.Encode], but returns JSON text.
-func Marshal[T any](value T, role, name string) []byte {
-	return Append(nil, For[T]().Encode(value, role, name))
 }
 
 func (t *Type) encode(from reflect.Value, depth int) (_ any, err *Error) {
@@ -228,8 +213,7 @@ func (t *Type) encodeRecord(from reflect.Value, depth int) (Object, *Error) {
 	object := make(Object, 0, len(t.fields))
 	for _, f := range t.fields {
 		value := from.FieldByIndex(f.index)
-		hasLength := value.Kind() == reflect.Slice || value.Kind() == reflect.Map
-		if f.optional && value.IsZero() || f.omitEmpty && hasLength && value.Len() == 0 {
+		if f.omits(value) {
 			continue
 		}
 		encoded, err := f.encode(value, depth)
