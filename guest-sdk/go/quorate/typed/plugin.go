@@ -94,6 +94,7 @@ func NewPlugin() *Plugin {
 			panic("typed.NewPlugin was called twice; pass one plugin to all definitions")
 		}
 		exported = true
+		growStack(0)
 	}
 	p.export()
 	return p
