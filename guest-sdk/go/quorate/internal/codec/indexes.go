@@ -40,18 +40,14 @@ func (t *Type) target() *Type {
 	return t
 }
 
-// IndexType derives the type of an indexed field from its schema.
+// IndexType returns the type that an indexed field has.
 func (t *Type) IndexType() IndexType {
-	if t.kind != scalarKind {
-		return NotIndexable
-	}
-	schema := t.scalar.schema
-	switch name, format := schema.Get("type"), schema.Get("format"); {
-	case name == "integer" || format == "int64" || format == "uint64":
+	switch t.scalar.form {
+	case integerForm, integer64Form:
 		return IntegerIndex
-	case name == "boolean":
+	case booleanForm:
 		return BooleanIndex
-	case name == "string" && format != "decimal" && schema.Get("contentEncoding") == nil:
+	case textForm, enumForm, textualForm, timeForm:
 		return StringIndex
 	}
 	return NotIndexable

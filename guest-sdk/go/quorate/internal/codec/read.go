@@ -12,7 +12,6 @@ package codec
 
 import (
 	"reflect"
-	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -83,7 +82,7 @@ func (r *reader) takeNull() bool {
 func (r *reader) value(t *Type, to reflect.Value, depth int) bool {
 	switch {
 	case t.kind == scalarKind:
-		return r.scalar(t.scalar, to)
+		return r.scalar(&t.scalar, to)
 	case t.kind == pointerKind:
 		if r.takeNull() {
 			return true
@@ -149,7 +148,7 @@ func (r *reader) entries(t *Type, to reflect.Value, depth int) bool {
 	to.Set(reflect.MakeMap(t.source))
 	for isFirst := true; !r.take('}'); isFirst = false {
 		key, item := reflect.New(t.key.source).Elem(), reflect.New(t.item.source).Elem()
-		if !isFirst && !r.take(',') || !r.scalar(t.key.scalar, key) || !r.take(':') || !r.value(t.item, item, depth) {
+		if !isFirst && !r.take(',') || !r.scalar(&t.key.scalar, key) || !r.take(':') || !r.value(t.item, item, depth) {
 			return false
 		}
 		to.SetMapIndex(key, item)
@@ -161,10 +160,10 @@ func (r *reader) scalar(s *scalar, to reflect.Value) bool {
 	switch s.form {
 	case integerForm:
 		return r.integer(s, to)
-	case textForm:
+	case textForm, enumForm, decimalForm:
 		text, ok := r.string()
 		to.SetString(text)
-		return ok && (s.values == nil || slices.Contains(s.values, text))
+		return ok && (s.form == textForm || s.allows(text))
 	case booleanForm:
 		flag := r.takeAll("true")
 		to.SetBool(flag)
@@ -184,14 +183,14 @@ func (r *reader) scalar(s *scalar, to reflect.Value) bool {
 		}
 		// ParseFloat also accepts forms such as 0x1p2 and .5.
 		return isValid([]byte(r.text[start:r.at])) && s.decode(Raw(r.text[start:r.at]), to)
-	case quotedIntegerForm:
+	case integer64Form:
 		start := r.at
 		if r.take('"') && r.integer(s, to) && r.take('"') {
 			return true
 		}
 		r.at = start // it may only have too many digits
 		fallthrough
-	case encodedForm:
+	case bytesForm:
 		text, ok := r.string()
 		return ok && s.decode(text, to)
 	}

@@ -23,27 +23,27 @@ const (
 // A Decimal is an exact decimal number.
 type Decimal string
 
-// A form tells the direct reader and writer how to handle a scalar.
+// A form is the JSON form of a scalar.
 type form int
 
 const (
-	otherForm form = iota // neither does
-	integerForm
-	quotedIntegerForm
-	textForm
+	noForm form = iota // the type is not a scalar
+	nullForm
 	booleanForm
+	integerForm
+	integer64Form
+	floatForm
+	decimalForm
+	textForm
+	enumForm
+	textualForm // has MarshalText and UnmarshalText
+	bytesForm
 	timeForm
-	floatForm   // the reader calls decode with a number
-	encodedForm // the reader calls decode with a string
 )
 
-// A scalar converts a type without parts. Both conversions report whether the value is valid.
+// A scalar is a type without parts. It holds no messages or schemas, because every call analyzes its types anew.
 type scalar struct {
-	form     form
-	expected string
-	schema   Object
-	decode   func(from any, to reflect.Value) bool
-	encode   func(from reflect.Value) (any, bool)
+	form form
 	// lowest and highest bound an integer. lowest is 0 exactly if it is unsigned.
 	lowest, highest int64
 	values          []string // of an enum
@@ -54,65 +54,60 @@ type textual interface {
 	encoding.TextUnmarshaler
 }
 
-func ofType(name string) Object { return Object{{"type", name}} }
-
-// scalarOf returns nil if the type is not a scalar.
-func scalarOf(source reflect.Type) *scalar {
-	zero := reflect.New(source)
-	switch value := zero.Interface().(type) {
-	case *None:
-		return &scalar{form: otherForm, expected: "null", schema: ofType("null"),
-			decode: func(from any, _ reflect.Value) bool { return from == nil },
-			encode: func(reflect.Value) (any, bool) { return nil, true }}
-	case *Decimal:
-		decimal := text(`a decimal string such as "19.90"`, ofType("string").With("format", "decimal"), isDecimal)
-		decimal.form = encodedForm
-		decimal.encode = func(from reflect.Value) (any, bool) {
-			if from.Len() == 0 {
-				return "0", true
-			}
-			return from.String(), isDecimal(from.String())
-		}
-		return decimal
-	case *time.Time:
-		return &scalar{form: timeForm, expected: "an RFC 3339 time in the years 0001 to 9999", schema: ofType("string").With("format", "date-time"),
-			decode: decodeTime, encode: encodeTime}
-	case interface{ EnumValues() []string }:
-		return enum(source, value.EnumValues())
-	case textual:
-		checkEmbedding(source)
-		return &scalar{expected: "a valid " + source.Name() + " as a string", schema: ofType("string"), decode: decodeTextual, encode: encodeTextual}
-	case json.Marshaler:
+// methodsOf returns a pointer to a zero value, or nil if that has no methods. Creating a pointer type that the program
+// lacks, or searching a type for an interface, costs as much as reading several rows.
+func methodsOf(source reflect.Type) any {
+	if source.Kind() != reflect.Struct && source.PkgPath() == "" || reflect.PointerTo(source).NumMethod() == 0 {
 		return nil
 	}
-	switch kind := source.Kind(); {
-	case kind == reflect.String:
-		return text("a string of valid Unicode", ofType("string"), utf8.ValidString)
-	case kind == reflect.Bool:
-		return &scalar{form: booleanForm, expected: "true or false", schema: ofType("boolean"), decode: func(from any, to reflect.Value) bool {
-			flag, ok := from.(bool)
-			to.SetBool(flag)
-			return ok
-		}, encode: func(from reflect.Value) (any, bool) { return from.Bool(), true }}
-	case kind == reflect.Int64 || kind == reflect.Uint64:
-		var lowest int64
-		if kind == reflect.Int64 {
-			lowest = math.MinInt64
-		}
-		return &scalar{form: quotedIntegerForm, lowest: lowest, highest: math.MaxInt64, expected: "a decimal string in the range of " + kind.String(), schema: ofType("string").With("format", kind.String()),
-			decode: decode64, encode: func(from reflect.Value) (any, bool) { return formatInteger(from), true }}
-	case zero.Elem().CanInt():
-		highest := int64(math.MaxInt64) >> (64 - source.Bits())
-		return integer(max(-highest-1, -MaxInteger), min(highest, MaxInteger))
-	case zero.Elem().CanUint():
-		return integer(0, int64(min(uint64(math.MaxUint64)>>(64-source.Bits()), MaxInteger)))
-	case zero.Elem().CanFloat():
-		return &scalar{form: floatForm, expected: "a finite number", schema: ofType("number"), decode: decodeFloat, encode: encodeFloat}
-	case kind == reflect.Slice && source.Elem().Kind() == reflect.Uint8 && source != reflect.TypeFor[JSON]():
-		return &scalar{form: encodedForm, expected: "standard base64 with padding", schema: ofType("string").With("contentEncoding", "base64"), decode: decodeBytes,
-			encode: func(from reflect.Value) (any, bool) { return base64.StdEncoding.EncodeToString(from.Bytes()), true }}
+	return reflect.New(source).Interface()
+}
+
+func scalarOf(source reflect.Type) scalar {
+	switch source {
+	case reflect.TypeFor[None]():
+		return scalar{form: nullForm}
+	case reflect.TypeFor[Decimal]():
+		return scalar{form: decimalForm}
+	case reflect.TypeFor[time.Time]():
+		return scalar{form: timeForm}
 	}
-	return nil
+	switch value := methodsOf(source).(type) {
+	case interface{ EnumValues() []string }:
+		values := value.EnumValues()
+		if source.Kind() != reflect.String || len(values) == 0 {
+			panic(source.String() + ": an enum must be a string type with at least one value")
+		}
+		return scalar{form: enumForm, values: values}
+	case textual:
+		checkEmbedding(source)
+		return scalar{form: textualForm}
+	case json.Marshaler:
+		return scalar{}
+	}
+	switch source.Kind() {
+	case reflect.String:
+		return scalar{form: textForm}
+	case reflect.Bool:
+		return scalar{form: booleanForm}
+	case reflect.Int64:
+		return scalar{form: integer64Form, lowest: math.MinInt64, highest: math.MaxInt64}
+	case reflect.Uint64:
+		// Only the direct reader uses the bounds, and it leaves larger numbers to decode64.
+		return scalar{form: integer64Form, highest: math.MaxInt64}
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32:
+		highest := int64(math.MaxInt64) >> (64 - source.Bits())
+		return scalar{form: integerForm, lowest: max(-highest-1, -MaxInteger), highest: min(highest, MaxInteger)}
+	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uintptr:
+		return scalar{form: integerForm, highest: int64(min(uint64(math.MaxUint64)>>(64-source.Bits()), MaxInteger))}
+	case reflect.Float32, reflect.Float64:
+		return scalar{form: floatForm}
+	case reflect.Slice:
+		if source.Elem().Kind() == reflect.Uint8 && source != reflect.TypeFor[JSON]() {
+			return scalar{form: bytesForm}
+		}
+	}
+	return scalar{}
 }
 
 // checkEmbedding refuses a struct that inherits its text form from a field that is not its whole value.
@@ -133,26 +128,71 @@ func checkEmbedding(source reflect.Type) {
 	}
 }
 
-func text(expected string, schema Object, valid func(string) bool) *scalar {
-	return &scalar{form: textForm, expected: expected, schema: schema, decode: func(from any, to reflect.Value) bool {
-		text, ok := from.(string)
-		to.SetString(text)
-		return ok && valid(text)
-	}, encode: func(from reflect.Value) (any, bool) { return from.String(), valid(from.String()) }}
+// decode reports whether the JSON value is valid.
+func (s *scalar) decode(from any, to reflect.Value) bool {
+	switch s.form {
+	case nullForm:
+		return from == nil
+	case booleanForm:
+		flag, ok := from.(bool)
+		to.SetBool(flag)
+		return ok
+	case integerForm:
+		return decodeInteger(from, to)
+	case integer64Form:
+		return decode64(from, to)
+	case floatForm:
+		return decodeFloat(from, to)
+	case textualForm:
+		return decodeTextual(from, to)
+	case bytesForm:
+		return decodeBytes(from, to)
+	case timeForm:
+		return decodeTime(from, to)
+	}
+	text, ok := from.(string)
+	to.SetString(text)
+	return ok && s.allows(text)
 }
 
-func enum(source reflect.Type, values []string) *scalar {
-	if source.Kind() != reflect.String || len(values) == 0 {
-		panic(source.String() + ": an enum must be a string type with at least one value")
+// encode reports whether the Go value is valid.
+func (s *scalar) encode(from reflect.Value) (any, bool) {
+	switch s.form {
+	case nullForm:
+		return nil, true
+	case booleanForm:
+		return from.Bool(), true
+	case integerForm:
+		if from.CanUint() {
+			return Raw(formatInteger(from)), from.Uint() <= MaxInteger
+		}
+		return Raw(formatInteger(from)), s.lowest <= from.Int() && from.Int() <= s.highest
+	case integer64Form:
+		return formatInteger(from), true
+	case floatForm:
+		return encodeFloat(from)
+	case textualForm:
+		return encodeTextual(from)
+	case bytesForm:
+		return base64.StdEncoding.EncodeToString(from.Bytes()), true
+	case timeForm:
+		return encodeTime(from)
 	}
-	var list []any
-	for _, value := range values {
-		list = append(list, value)
+	if s.form == decimalForm && from.Len() == 0 {
+		return "0", true
 	}
-	s := text("one of "+string(Append(nil, list)), ofType("string").With("enum", list),
-		func(text string) bool { return slices.Contains(values, text) })
-	s.values = values
-	return s
+	return from.String(), s.allows(from.String())
+}
+
+// allows checks a text, an enum or a decimal.
+func (s *scalar) allows(text string) bool {
+	switch s.form {
+	case enumForm:
+		return slices.Contains(s.values, text)
+	case decimalForm:
+		return isDecimal(text)
+	}
+	return utf8.ValidString(text)
 }
 
 func isDecimal(text string) bool {
@@ -160,22 +200,6 @@ func isDecimal(text string) bool {
 	whole, fraction, hasPoint := strings.Cut(strings.TrimPrefix(text, "-"), ".")
 	return len(text) <= maxDecimalBytes && isDigits(whole) && (whole == "0" || whole[0] != '0') &&
 		(!hasPoint || isDigits(fraction))
-}
-
-func integer(lowest, highest int64) *scalar {
-	low, high, schema := strconv.FormatInt(lowest, 10), strconv.FormatInt(highest, 10), ofType("integer")
-	if lowest > -MaxInteger {
-		schema = schema.With("minimum", Raw(low))
-	}
-	if highest < MaxInteger {
-		schema = schema.With("maximum", Raw(high))
-	}
-	return &scalar{form: integerForm, lowest: lowest, highest: highest, expected: "an integer from " + low + " to " + high, schema: schema, decode: decodeInteger, encode: func(from reflect.Value) (any, bool) {
-		if from.CanUint() {
-			return Raw(formatInteger(from)), from.Uint() <= MaxInteger
-		}
-		return Raw(formatInteger(from)), lowest <= from.Int() && from.Int() <= highest
-	}}
 }
 
 func formatInteger(from reflect.Value) string {

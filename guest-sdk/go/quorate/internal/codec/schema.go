@@ -16,7 +16,7 @@ type Schemas struct {
 
 // Of returns a type's schema, which is a reference for enums and named composite types.
 func (s *Schemas) Of(t *Type) Object {
-	isPlain := t.kind == anyKind || t.kind == scalarKind && t.scalar.schema.Get("enum") == nil
+	isPlain := t.kind == anyKind || t.kind == scalarKind && t.scalar.form != enumForm
 	if t.source.Name() == "" || t.isDerived || isPlain {
 		return s.Inline(t)
 	}
@@ -54,7 +54,8 @@ func definitionName(goName string) string {
 func (s *Schemas) Inline(t *Type) Object {
 	switch t.kind {
 	case scalarKind:
-		return slices.Clone(t.scalar.schema)
+		schema, _ := t.describeScalar()
+		return schema
 	case anyKind:
 		return nil
 	case pointerKind:
@@ -83,4 +84,46 @@ func (s *Schemas) Inline(t *Type) Object {
 		}
 	}
 	return ofType("object").With("properties", properties).With("required", required)
+}
+
+func ofType(name string) Object { return Object{{"type", name}} }
+
+// describeScalar returns a scalar's schema, and the words with which an error says what was expected.
+func (t *Type) describeScalar() (schema Object, expected string) {
+	text := ofType("string")
+	switch s := t.scalar; s.form {
+	case nullForm:
+		return ofType("null"), "null"
+	case booleanForm:
+		return ofType("boolean"), "true or false"
+	case integerForm:
+		low, high, schema := strconv.FormatInt(s.lowest, 10), strconv.FormatInt(s.highest, 10), ofType("integer")
+		if s.lowest > -MaxInteger {
+			schema = schema.With("minimum", Raw(low))
+		}
+		if s.highest < MaxInteger {
+			schema = schema.With("maximum", Raw(high))
+		}
+		return schema, "an integer from " + low + " to " + high
+	case integer64Form:
+		kind := t.source.Kind().String()
+		return text.With("format", kind), "a decimal string in the range of " + kind
+	case floatForm:
+		return ofType("number"), "a finite number"
+	case decimalForm:
+		return text.With("format", "decimal"), `a decimal string such as "19.90"`
+	case enumForm:
+		var list []any
+		for _, value := range s.values {
+			list = append(list, value)
+		}
+		return text.With("enum", list), "one of " + string(Append(nil, list))
+	case textualForm:
+		return text, "a valid " + t.source.Name() + " as a string"
+	case bytesForm:
+		return text.With("contentEncoding", "base64"), "standard base64 with padding"
+	case timeForm:
+		return text.With("format", "date-time"), "an RFC 3339 time in the years 0001 to 9999"
+	}
+	return text, "a string of valid Unicode"
 }

@@ -1,7 +1,6 @@
 package codec
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -35,7 +34,7 @@ const (
 type Type struct {
 	kind   kind
 	source reflect.Type
-	scalar *scalar
+	scalar scalar
 	key    *Type // of a map
 	item   *Type // of a pointer, list or map
 	fields []field
@@ -49,11 +48,11 @@ type Type struct {
 
 type field struct {
 	*Type
-	name                         string
-	label                        string // "name":
-	index                        []int
-	tag                          reflect.StructTag
-	optional, omitEmpty, routing bool
+	name                                  string
+	label                                 string // "name":
+	index                                 []int
+	tag                                   reflect.StructTag
+	optional, omitEmpty, routing, asTuple bool
 }
 
 // of returns the field of a struct.
@@ -69,23 +68,25 @@ func (f *field) omits(value reflect.Value) bool {
 		f.omitEmpty && (value.Kind() == reflect.Slice || value.Kind() == reflect.Map) && value.Len() == 0
 }
 
-// The cache saves fuel on every row after the first. It never affects a result.
+// The cache saves fuel on every row after the first, and for a type that is part of several others. It never affects a
+// result. Its keys are the addresses of types, which are cheaper to hash than interfaces.
 var (
-	cache     = map[reflect.Type]*Type{}
+	cache     = map[uintptr]*Type{}
 	cacheLock sync.Mutex
 )
 
+func addressOf(source reflect.Type) uintptr { return reflect.ValueOf(source).Pointer() }
+
 // For analyzes a Go type. It panics if the type has no JSON form.
-func For[T any]() *Type {
-	source := reflect.TypeFor[T]()
+func For[T any]() *Type { return typeOf(reflect.TypeFor[T]()) }
+
+func typeOf(source reflect.Type) *Type {
 	cacheLock.Lock()
 	defer cacheLock.Unlock()
-	t := cache[source]
-	if t == nil {
-		t = analysis{}.of(source, source.String())
-		cache[source] = t
+	if t := cache[addressOf(source)]; t != nil {
+		return t
 	}
-	return t
+	return analyze(source)
 }
 
 // Arguments is like [For] for the arguments of a method, which are always an object.
@@ -122,87 +123,132 @@ func (t *Type) RoutingKey() (name string) {
 	return name
 }
 
-// An analysis holds the types seen so far, which may refer to each other.
-type analysis map[reflect.Type]*Type
+// An analysis adds a type and its parts to the cache. They may refer to each other, so each is added before it is complete.
+type analysis struct {
+	// path leads to the current field, as in main.order, Lines, Price.
+	path []string
+	// withTuples has the structs with a field that has the option tuple.
+	withTuples []*Type
+}
 
-func (a analysis) of(source reflect.Type, path string) *Type {
-	if t := a[source]; t != nil {
+func analyze(source reflect.Type) (t *Type) {
+	defer func() {
+		if t == nil {
+			clear(cache) // a panic has left incomplete types
+		}
+	}()
+	a := analysis{path: append(make([]string, 0, 4), source.String())}
+	root := a.of(source)
+	// AsTuple needs a complete type.
+	for _, record := range a.withTuples {
+		for i := range record.fields {
+			if f := &record.fields[i]; f.asTuple {
+				f.Type = f.AsTuple()
+			}
+		}
+	}
+	return root
+}
+
+func (a *analysis) fail(problem string) { panic(strings.Join(a.path, ".") + ": " + problem) }
+
+func (a *analysis) of(source reflect.Type) *Type {
+	address := addressOf(source)
+	if t := cache[address]; t != nil {
 		return t
 	}
 	t := &Type{source: source, scalar: scalarOf(source)}
-	a[source] = t
-	_, custom := reflect.New(source).Interface().(json.Marshaler)
+	cache[address] = t
+	if t.scalar.form != noForm {
+		return t
+	}
+	_, custom := methodsOf(source).(json.Marshaler)
 	switch kind := source.Kind(); {
-	case t.scalar != nil:
 	case custom:
-		panic(fmt.Sprintf("%s: MarshalJSON has no schema; implement MarshalText and UnmarshalText instead", path))
+		a.fail("MarshalJSON has no schema; implement MarshalText and UnmarshalText instead")
 	case kind == reflect.Pointer:
-		t.kind, t.item = pointerKind, a.of(source.Elem(), path)
+		t.kind, t.item = pointerKind, a.of(source.Elem())
 	case kind == reflect.Slice && source == reflect.TypeFor[JSON]():
 		t.kind = anyKind
 	case kind == reflect.Slice:
-		t.kind, t.item = listKind, a.of(source.Elem(), path)
+		t.kind, t.item = listKind, a.of(source.Elem())
 	case kind == reflect.Map && source.Key().Kind() == reflect.String:
-		t.kind, t.key, t.item = mapKind, a.of(source.Key(), path), a.of(source.Elem(), path)
+		t.kind, t.key, t.item = mapKind, a.of(source.Key()), a.of(source.Elem())
 	case kind == reflect.Struct:
 		t.kind = recordKind
-		a.addFields(t, source, nil, path)
+		a.addFields(t, source, nil)
 	default:
-		panic(fmt.Sprintf("%s: unsupported type %s; use a string, number, bool, time.Time, struct, pointer, "+
-			"slice, or map with string keys", path, source))
+		a.fail("unsupported type " + source.String() + "; use a string, number, bool, time.Time, struct, pointer, " +
+			"slice, or map with string keys")
 	}
 	return t
 }
 
-func (a analysis) addFields(t *Type, source reflect.Type, parent []int, parentPath string) {
+func (a *analysis) addFields(t *Type, source reflect.Type, parent []int) {
+	t.fields = slices.Grow(t.fields, source.NumField())
 	for i := range source.NumField() {
 		declared := source.Field(i)
-		tag, path, index := declared.Tag.Get("json"), parentPath+"."+declared.Name, append(slices.Clip(parent), i)
-		options := strings.Split(tag, ",")
-		switch embedded := declared.Anonymous && options[0] == ""; {
+		tag, index := declared.Tag.Get("json"), append(slices.Clip(parent), i)
+		name, options, _ := strings.Cut(tag, ",")
+		a.path = append(a.path, declared.Name)
+		switch embedded := declared.Anonymous && name == ""; {
 		case tag == "-":
-			continue
 		case embedded && declared.Type == reflect.TypeFor[Tuple]():
 			t.kind = tupleKind
-			continue
 		case embedded && declared.Type.Kind() == reflect.Struct:
-			a.addFields(t, declared.Type, index, path)
-			continue
+			a.addFields(t, declared.Type, index)
 		case embedded:
-			panic(path + ": only a struct can be embedded; give the field a name")
+			a.fail("only a struct can be embedded; give the field a name")
 		case !declared.IsExported():
-			panic(path + ": an unexported field would be lost; export it, or tag it `json:\"-\"`")
-		}
-		f := field{Type: a.of(declared.Type, path), name: cmp.Or(options[0], declared.Name), index: index, tag: declared.Tag}
-		if options[0] == "" {
-			if name, ok := declared.Tag.Lookup("quorateName"); ok {
-				f.name = name
+			a.fail("an unexported field would be lost; export it, or tag it `json:\"-\"`")
+		default:
+			f := field{Type: a.of(declared.Type), name: name, index: index, tag: declared.Tag}
+			if name == "" {
+				var isNamed bool
+				if f.name, isNamed = declared.Tag.Lookup("quorateName"); !isNamed {
+					f.name = declared.Name
+				}
 			}
+			a.addField(t, f, options)
 		}
-		f.optional = declared.Type.Kind() == reflect.Pointer
-		for _, option := range append(options[1:], declared.Tag.Get("quorate")) {
-			switch option {
-			case "":
-			case "omitempty", "omitzero":
-				f.optional, f.omitEmpty = true, f.omitEmpty || option == "omitempty"
-			case "routingKey":
-				f.routing = true
-			case "required":
-				f.optional = false
-			case "tuple":
-				f.Type = f.AsTuple()
-			default:
-				panic(fmt.Sprintf("%s: unsupported tag option %q; use omitempty, omitzero, required or routingKey", path, option))
-			}
-		}
-		if t.hasField(f.name) {
-			panic(fmt.Sprintf("%s: another field is also named %q", path, f.name))
-		}
-		f.label, t.hasOddName = `"`+f.name+`":`, t.hasOddName || plainLength(f.name) < len(f.name)
-		if !f.optional {
-			t.required |= 1 << len(t.fields)
-		}
-		t.fields = append(t.fields, f)
+		a.path = a.path[:len(a.path)-1]
+	}
+}
+
+func (a *analysis) addField(t *Type, f field, options string) {
+	f.optional = f.source.Kind() == reflect.Pointer
+	for options != "" {
+		var option string
+		option, options, _ = strings.Cut(options, ",")
+		a.apply(&f, option)
+	}
+	a.apply(&f, f.tag.Get("quorate"))
+	if t.hasField(f.name) {
+		a.fail(fmt.Sprintf("another field is also named %q", f.name))
+	}
+	if f.asTuple {
+		a.withTuples = append(a.withTuples, t)
+	}
+	if !f.optional {
+		t.required |= 1 << len(t.fields)
+	}
+	f.label, t.hasOddName = `"`+f.name+`":`, t.hasOddName || plainLength(f.name) < len(f.name)
+	t.fields = append(t.fields, f)
+}
+
+func (a *analysis) apply(f *field, option string) {
+	switch option {
+	case "":
+	case "omitempty", "omitzero":
+		f.optional, f.omitEmpty = true, f.omitEmpty || option == "omitempty"
+	case "routingKey":
+		f.routing = true
+	case "required":
+		f.optional = false
+	case "tuple":
+		f.asTuple = true
+	default:
+		a.fail(fmt.Sprintf("unsupported tag option %q; use omitempty, omitzero, required or routingKey", option))
 	}
 }
 

@@ -29,6 +29,11 @@ func (e *Error) fail(role, name string) { panic(fmt.Sprintf("cannot encode %s %s
 
 func expected(what string) *Error { return &Error{Problem: "expected " + what} }
 
+func (t *Type) invalidScalar() *Error {
+	_, what := t.describeScalar()
+	return expected(what)
+}
+
 // in shortens the name, which a client may have chosen.
 func (e *Error) in(name string) *Error {
 	return &Error{e.Problem, fmt.Sprintf(".%.256s%s", name, e.path)}
@@ -48,7 +53,7 @@ func (t *Type) decode(from any, to reflect.Value, strict bool) *Error {
 	switch {
 	case t.kind == scalarKind:
 		if !t.scalar.decode(from, to) {
-			return expected(t.scalar.expected)
+			return t.invalidScalar()
 		}
 	case t.kind == pointerKind:
 		if from != nil {
@@ -149,7 +154,7 @@ func (t *Type) encode(from reflect.Value, depth int) (_ any, err *Error) {
 		if encoded, ok := t.scalar.encode(from); ok {
 			return encoded, nil
 		}
-		return nil, expected(t.scalar.expected)
+		return nil, t.invalidScalar()
 	case t.kind == pointerKind && from.IsNil():
 		return nil, nil
 	case t.kind == pointerKind:

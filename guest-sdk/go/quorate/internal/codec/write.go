@@ -9,10 +9,8 @@ package codec
 
 import (
 	"reflect"
-	"slices"
 	"strconv"
 	"time"
-	"unicode/utf8"
 )
 
 // initialBytes fits a typical row.
@@ -87,20 +85,17 @@ func (s *scalar) write(out []byte, from reflect.Value) (_ []byte, ok bool) {
 		}
 		number := from.Int()
 		return strconv.AppendInt(out, number, 10), s.lowest <= number && number <= s.highest
-	case quotedIntegerForm:
+	case integer64Form:
 		if s.lowest == 0 {
 			return append(strconv.AppendUint(append(out, '"'), from.Uint(), 10), '"'), true
 		}
 		return append(strconv.AppendInt(append(out, '"'), from.Int(), 10), '"'), true
-	case textForm:
+	case textForm, enumForm:
 		text := from.String()
-		if s.values != nil && !slices.Contains(s.values, text) {
-			return nil, false
+		if plainLength(text) < len(text) {
+			return appendText(out, text), s.allows(text)
 		}
-		if plainLength(text) == len(text) {
-			return append(append(append(out, '"'), text...), '"'), true
-		}
-		return appendText(out, text), utf8.ValidString(text)
+		return append(append(append(out, '"'), text...), '"'), s.form == textForm || s.allows(text)
 	case booleanForm:
 		return strconv.AppendBool(out, from.Bool()), true
 	case timeForm:
