@@ -12,6 +12,7 @@ type Reader interface {
 	// RoutingKey returns the key that tables are scoped to, or "" if there is none.
 	RoutingKey() string
 	indexes() *indexView
+	lastRoute() *encodedRoute
 }
 
 // A Writer can read and change tables. It is a [*Context] or a [*Migration].
@@ -23,8 +24,9 @@ type Writer interface {
 // A QueryContext gives a query read-only access to tables, and provides Group, Random and Log.
 type QueryContext struct {
 	quorate.Host
-	route string
-	view  *indexView // nil until the call uses an index
+	route   string
+	view    *indexView // nil until the call uses an index
+	encoded encodedRoute
 }
 
 // RoutingKey returns the key that tables and scheduled calls are scoped to, or "" if there is none.
@@ -32,6 +34,8 @@ func (c *QueryContext) RoutingKey() string { return c.route }
 
 // Caller returns the client's identity. It is nil without authentication, and outside commands and queries.
 func (*QueryContext) Caller() *caller.Identity { return caller.Get() }
+
+func (c *QueryContext) lastRoute() *encodedRoute { return &c.encoded }
 
 func (c *QueryContext) indexes() *indexView {
 	if c.view == nil {

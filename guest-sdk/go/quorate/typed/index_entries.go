@@ -29,7 +29,7 @@ func (x *index) entry(route, key string, row codec.Object) string {
 		if !value.IsValid() {
 			return ""
 		}
-		values += encodeKey(value)
+		values += encodePart(value)
 	}
 	if x.unique {
 		return layout.base(route) + values
@@ -54,7 +54,7 @@ func (x *index) encodeValues(values []any) (encoded string) {
 		default:
 			x.fail("the value %v does not fit the field %q of type %s", values[i], field.name, source)
 		}
-		encoded += encodeKey(value)
+		encoded += encodePart(value)
 	}
 	return encoded
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"quorate"
 	"quorate/internal/abi"
 	"quorate/internal/codec"
 	"quorate/ranges"
@@ -46,7 +45,17 @@ func checkText(text string) string {
 	return text
 }
 
-func escape(raw string) string { return strings.ReplaceAll(raw, "\x00", "\x00\xff") + textEnd }
+func escape(raw string) string { return string(appendEscaped(make([]byte, 0, 32), raw)) }
+
+func appendEscaped(out []byte, raw string) []byte {
+	for {
+		end := strings.IndexByte(raw, 0) + 1
+		if end == 0 {
+			return append(append(out, raw...), textEnd...)
+		}
+		out, raw = append(append(out, raw[:end]...), 0xff), raw[end:]
+	}
+}
 
 func unescape(escaped string) string { return strings.ReplaceAll(escaped, "\x00\xff", "\x00") }
 
@@ -65,7 +74,16 @@ func encodeRoute(route string) string {
 }
 
 // routePrefix returns the common prefix of the store keys under a context's routing key.
-func routePrefix(ctx Reader) string { return routesPrefix + encodeRoute(ctx.RoutingKey()) }
+func routePrefix(ctx Reader) string {
+	route, last := ctx.RoutingKey(), ctx.lastRoute()
+	if last.prefix == "" || last.route != route {
+		*last = encodedRoute{route, routesPrefix + encodeRoute(route)}
+	}
+	return last.prefix
+}
+
+// An encodedRoute lets a call ask the host for its position once, instead of for each row.
+type encodedRoute struct{ route, prefix string }
 
 func cutRoute(encoded string) (route, rest string) {
 	position, rest, _ := cutText(encoded)
@@ -100,20 +118,42 @@ func fieldsOf(value reflect.Value) []reflect.Value {
 	return fields
 }
 
-// keyParts returns the fields of a struct, or else the key itself. It panics if they cannot form a key.
-func keyParts[K any](key *K) []reflect.Value {
-	value := reflect.ValueOf(key).Elem()
-	parts := []reflect.Value{value}
-	if value.Kind() == reflect.Struct && value.NumField() > 0 {
-		parts = fieldsOf(value)
+// keyParts are the fields of a struct, or else the key itself. They are not a slice, so that the key stays on the stack.
+type keyParts struct {
+	key   reflect.Value
+	count int
+}
+
+// partsOf panics if K is no type of key.
+func partsOf[K any](key *K) keyParts {
+	parts := keyParts{reflect.ValueOf(key).Elem(), 1}
+	if parts.key.Kind() == reflect.Struct {
+		parts.count = parts.key.NumField()
 	}
-	for _, part := range parts {
-		if !part.CanSet() || part.Kind() != reflect.String && !isInteger(part) {
-			panic(fmt.Sprintf("unsupported key type %s; use a string, an integer other than uint and uint64, "+
-				"or a struct with exported fields of these types", value.Type()))
-		}
+	isKey := parts.count > 0
+	for i := range parts.count {
+		part := parts.at(i)
+		isKey = isKey && part.CanSet() && (part.Kind() == reflect.String || isInteger(part))
+	}
+	if !isKey {
+		panic(fmt.Sprintf("unsupported key type %s; use a string, an integer other than uint and uint64, "+
+			"or a struct with exported fields of these types", reflect.TypeFor[K]()))
 	}
 	return parts
+}
+
+func (p keyParts) at(i int) reflect.Value {
+	if p.key.Kind() == reflect.Struct {
+		return p.key.Field(i)
+	}
+	return p.key
+}
+
+func (p keyParts) appendTo(out []byte) []byte {
+	for i := range p.count {
+		out = appendPart(out, p.at(i))
+	}
+	return out
 }
 
 // isInteger reports whether every value of the part's type fits a signed 64-bit integer.
@@ -121,26 +161,26 @@ func isInteger(part reflect.Value) bool {
 	return part.CanInt() || part.CanUint() && part.Type().Bits() < 64
 }
 
-func encodeKey(parts ...reflect.Value) (encoded string) {
-	for _, part := range parts {
-		switch {
-		case part.CanInt():
-			encoded += integerTag + string(quorate.Ordered(uint64(part.Int())^signBit))
-		case part.CanUint() && part.Uint() >= signBit:
-			encoded += largeIntegerTag + string(quorate.Ordered(part.Uint()))
-		case part.CanUint():
-			encoded += integerTag + string(quorate.Ordered(part.Uint()^signBit))
-		case part.Kind() == reflect.Bool:
-			encoded += booleanTag + encodeFlag(part.Bool())
-		default:
-			encoded += textTag + encodeText(part.String())
-		}
+func encodePart(part reflect.Value) string { return string(appendPart(make([]byte, 0, 32), part)) }
+
+func appendPart(out []byte, part reflect.Value) []byte {
+	switch {
+	case part.CanInt():
+		return binary.BigEndian.AppendUint64(append(out, integerTag...), uint64(part.Int())^signBit)
+	case part.CanUint() && part.Uint() >= signBit:
+		return binary.BigEndian.AppendUint64(append(out, largeIntegerTag...), part.Uint())
+	case part.CanUint():
+		return binary.BigEndian.AppendUint64(append(out, integerTag...), part.Uint()^signBit)
+	case part.Kind() == reflect.Bool:
+		return append(append(out, booleanTag...), encodeFlag(part.Bool())...)
 	}
-	return encoded
+	return appendEscaped(append(out, textTag...), checkText(part.String()))
 }
 
 func decodeKey[K any](encoded string) (key K, ok bool) {
-	for _, part := range keyParts(&key) {
+	parts := partsOf(&key)
+	for i := range parts.count {
+		part := parts.at(i)
 		if rest, tagged := strings.CutPrefix(encoded, textTag); tagged && !isInteger(part) {
 			var text string
 			text, encoded, ok = cutText(rest)

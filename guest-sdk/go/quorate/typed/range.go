@@ -64,16 +64,16 @@ func (r Range[K, V]) encodeParts(parts []any) (encoded string) {
 	}
 	if len(parts) == 1 {
 		if key, isWhole := parts[0].(K); isWhole {
-			return encodeKey(keyParts(&key)...)
+			return string(partsOf(&key).appendTo(nil))
 		}
 	}
-	fields := keyParts(new(K))
+	fields := partsOf(new(K))
 	for i, part := range parts {
 		value := reflect.ValueOf(part)
-		if i >= len(fields) || value.Kind() != fields[i].Kind() && !(isInteger(value) && isInteger(fields[i])) {
+		if i >= fields.count || value.Kind() != fields.at(i).Kind() && !(isInteger(value) && isInteger(fields.at(i))) {
 			panic(fmt.Sprintf("table %s: the prefix or bound %v does not match the key type %T", r.table.name, parts, *new(K)))
 		}
-		encoded += encodeKey(value)
+		encoded += encodePart(value)
 	}
 	return encoded
 }
@@ -172,5 +172,5 @@ func (r Range[K, V]) base(ctx Reader) string {
 	if r.index != nil {
 		return r.index.layout().base(routePrefix(ctx))
 	}
-	return routesPrefix + encodeRoute(ctx.RoutingKey()) + rowTag + encodeText(r.table.name)
+	return r.table.base(routePrefix(ctx))
 }

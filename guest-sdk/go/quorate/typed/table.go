@@ -2,7 +2,6 @@ package typed
 
 import (
 	"fmt"
-	"reflect"
 
 	"quorate/internal/codec"
 )
@@ -22,7 +21,7 @@ type table struct {
 func NewTable[K comparable, V any](p *Plugin, name string) Table[K, V] {
 	t := &table{plugin: p, name: name}
 	p.define(definition{section: tables, name: name, describe: func(schemas *codec.Schemas) codec.Object {
-		keyParts(new(K))
+		partsOf(new(K))
 		entry := codec.Object{}.With("key", schemas.Of(codec.For[K]().AsTuple())).With("row", schemas.Of(codec.For[V]()))
 		if len(t.indexes) > 0 {
 			entry = entry.With("indexes", t.describeIndexes())
@@ -34,7 +33,7 @@ func NewTable[K comparable, V any](p *Plugin, name string) Table[K, V] {
 
 // Get returns a copy of a row, or the zero value and false if it does not exist.
 func (t Table[K, V]) Get(ctx Reader, key K) (row V, found bool) {
-	if stored, found := rawStore.Get(t.table.storeKey(ctx, keyParts(&key))); found {
+	if stored, found := rawStore.Get(t.table.storeKey(ctx, partsOf(&key))); found {
 		return t.decodeValue(key, stored), true
 	}
 	return row, false
@@ -52,7 +51,7 @@ func (t Table[K, V]) Put(ctx Writer, key K, row V) {
 func (t Table[K, V]) TryPut(ctx Writer, key K, row V) error {
 	// A key without a JSON form would make every page that contains it trap.
 	codec.For[K]().Encode(key, "a key of table", t.table.name)
-	storeKey := t.table.storeKey(ctx, keyParts(&key))
+	storeKey := t.table.storeKey(ctx, partsOf(&key))
 	if len(t.table.indexes) == 0 {
 		rawStore.Put(storeKey, codec.Marshal(row, "a row of table", t.table.name))
 		return nil
@@ -69,7 +68,7 @@ func (t Table[K, V]) TryPut(ctx Writer, key K, row V) error {
 
 // Delete removes a row, if it exists.
 func (t Table[K, V]) Delete(ctx Writer, key K) {
-	storeKey := t.table.storeKey(ctx, keyParts(&key))
+	storeKey := t.table.storeKey(ctx, partsOf(&key))
 	if len(t.table.indexes) > 0 {
 		ctx.indexes().abortOn(t.table.updateIndexes(ctx.indexes(), storeKey, nil))
 	}
@@ -82,8 +81,9 @@ func (t Table[K, V]) Prefix(parts ...any) Range[K, V] { return t.withPrefix(part
 // base returns the common prefix of the table's rows under a route.
 func (t *table) base(route string) string { return route + rowTag + encodeText(t.name) }
 
-func (t *table) storeKey(ctx Reader, key []reflect.Value) []byte {
-	return []byte(routesPrefix + encodeRoute(ctx.RoutingKey()) + rowTag + encodeText(t.name) + encodeKey(key...))
+func (t *table) storeKey(ctx Reader, key keyParts) []byte {
+	out := append(make([]byte, 0, 64), routePrefix(ctx)...)
+	return key.appendTo(appendEscaped(append(out, rowTag...), checkText(t.name)))
 }
 
 func (r Range[K, V]) decodeRow(encodedKey string, stored []byte) Row[K, V] {
