@@ -51,21 +51,11 @@ func method[A, R any](
 		return access.describe(codec.Object{}.With("args", schemas.Inline(args)).With("result", schemas.Of(codec.For[R]())).
 			WithText("routingKey", args.RoutingKey()))
 	}
-	return definition{section, name, description, describe, func(ctx *Context, encoded codec.Object) ([]byte, error) {
-		if err := access.check(name); err != nil {
-			return nil, err
+	call := func(ctx *Context, args A, field, route string) ([]byte, error) {
+		if ctx.route = route; field != "" && (route == "" || len(route) > maxRoutingKeyBytes) {
+			return nil, InvalidArgument(field, fmt.Sprintf("a routing key must have 1 to %d bytes", maxRoutingKeyBytes))
 		}
-		args, err := decodeArguments[A](encoded, true)
-		if err != nil {
-			return nil, err
-		}
-		field := codec.Arguments[A]().RoutingKey()
-		if field != "" {
-			if ctx.route = encoded.Get(field).(string); ctx.route == "" || len(ctx.route) > maxRoutingKeyBytes {
-				return nil, InvalidArgument(field, fmt.Sprintf("a routing key must have 1 to %d bytes", maxRoutingKeyBytes))
-			}
-		}
-		if err := p.checkRoute(ctx.route, field); err != nil {
+		if err := p.checkRoute(route, field); err != nil {
 			return nil, err
 		}
 		result, err := run(ctx, args)
@@ -73,7 +63,33 @@ func method[A, R any](
 			return nil, err
 		}
 		return codec.Marshal(result, "the result of", name), nil
-	}}
+	}
+	d := definition{section: section, name: name, description: description, describe: describe}
+	d.run = func(ctx *Context, encoded codec.Object) ([]byte, error) {
+		if err := access.check(name); err != nil {
+			return nil, err
+		}
+		args, err := decodeArguments[A](encoded, true)
+		if err != nil {
+			return nil, err
+		}
+		field, route := codec.Arguments[A]().RoutingKey(), ""
+		if field != "" {
+			route = encoded.Get(field).(string)
+		}
+		return call(ctx, args, field, route)
+	}
+	d.accept = func(ctx *Context, text string) func() ([]byte, error) {
+		if access.check(name) != nil {
+			return nil
+		}
+		t, args := codec.Arguments[A](), new(A)
+		if !t.ReadArguments(text, args) {
+			return nil
+		}
+		return func() ([]byte, error) { return call(ctx, *args, t.RoutingKey(), t.RouteOf(args)) }
+	}
+	return d
 }
 
 func decodeArguments[A any](encoded codec.Object, strict bool) (args A, _ error) {
@@ -88,7 +104,7 @@ type Event[P any] struct{ named }
 
 // NewEvent defines an event.
 func NewEvent[P any](p *Plugin, name, description string) Event[P] {
-	p.define(definition{events, name, description, describeAs[P]("payload"), nil})
+	p.define(definition{events, name, description, describeAs[P]("payload"), nil, nil})
 	return Event[P]{named{name}}
 }
 

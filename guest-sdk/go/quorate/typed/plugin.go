@@ -82,6 +82,9 @@ type definition struct {
 	name, description string
 	describe          func(*codec.Schemas) codec.Object
 	run               func(*Context, codec.Object) ([]byte, error) // nil unless it is a method
+	// accept returns a call of a command or query whose arguments can be read directly. Otherwise it returns nil, and run
+	// takes the parsed request.
+	accept func(ctx *Context, args string) func() ([]byte, error)
 }
 
 var exported bool
@@ -126,6 +129,13 @@ func (p *Plugin) Query(_ quorate.Host, _ store.View, request []byte) ([]byte, er
 }
 
 func (p *Plugin) dispatch(section section, ctx *Context, request []byte) ([]byte, error) {
+	if name, args, ok := codec.SplitRequest(request); ok && name != "$describe" {
+		if d := p.find(section, name); d != nil && d.accept != nil {
+			if call := d.accept(ctx, args); call != nil {
+				return p.invoke(ctx, call)
+			}
+		}
+	}
 	name, args, err := parseRequest(request)
 	if err != nil {
 		return nil, InvalidArgument("", err.Error()+`; send {"method": NAME, "args": {...}}`)
@@ -136,13 +146,8 @@ func (p *Plugin) dispatch(section section, ctx *Context, request []byte) ([]byte
 		}
 		return p.describe()
 	}
-	for i := range p.definitions {
-		if d := &p.definitions[i]; d.name == name && d.section == section {
-			if len(p.indexes) > 0 {
-				return runIndexed(d, ctx, args)
-			}
-			return d.run(ctx, args)
-		}
+	if d := p.find(section, name); d != nil {
+		return p.invoke(ctx, func() ([]byte, error) { return d.run(ctx, args) })
 	}
 	if section == commands && (name == retryMethod || name == cancelMethod) {
 		return operate(ctx.raw, name, args)
@@ -159,9 +164,20 @@ func (p *Plugin) dispatch(section section, ctx *Context, request []byte) ([]byte
 	return nil, &Rejection{Code: unknownMethod, Message: fmt.Sprintf("unknown method %.64q; %s: %v", name, section, known)}
 }
 
-func runIndexed(method *definition, ctx *Context, args codec.Object) (_ []byte, err error) {
-	defer ctx.indexes().catchAbort(&err)
-	return method.run(ctx, args)
+func (p *Plugin) find(section section, name string) *definition {
+	for i := range p.definitions {
+		if d := &p.definitions[i]; d.name == name && d.section == section {
+			return d
+		}
+	}
+	return nil
+}
+
+func (p *Plugin) invoke(ctx *Context, call func() ([]byte, error)) (_ []byte, err error) {
+	if len(p.indexes) > 0 {
+		defer ctx.indexes().catchAbort(&err)
+	}
+	return call()
 }
 
 func parseRequest(request []byte) (string, codec.Object, error) {

@@ -25,7 +25,7 @@ type Rejection struct {
 
 // NewRejection defines a rejection code without data. The description is also the message.
 func NewRejection(p *Plugin, code, description string) error {
-	p.define(definition{rejections, code, description, func(*codec.Schemas) codec.Object { return nil }, nil})
+	p.define(definition{rejections, code, description, func(*codec.Schemas) codec.Object { return nil }, nil, nil})
 	return &Rejection{Code: code, Message: description}
 }
 
@@ -42,7 +42,7 @@ type DataRejection[D any] struct{ code, description string }
 
 // NewDataRejection defines a rejection code with data. The description is also the message.
 func NewDataRejection[D any](p *Plugin, code, description string) DataRejection[D] {
-	p.define(definition{rejections, code, description, describeAs[D]("data"), nil})
+	p.define(definition{rejections, code, description, describeAs[D]("data"), nil, nil})
 	return DataRejection[D]{code, description}
 }
 

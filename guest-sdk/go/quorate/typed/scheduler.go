@@ -48,7 +48,7 @@ func scheduledMethod[A any](section section, name, description string, run func(
 			return nil, err
 		}
 		return nil, run(ctx, args)
-	}}
+	}, nil}
 }
 
 // Schedule calls the method at or soon after a log time, under the current routing key. It replaces any call with the

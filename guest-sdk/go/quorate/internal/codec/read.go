@@ -47,6 +47,25 @@ func (t *Type) Unmarshal(text []byte, pointer any) error {
 	return nil
 }
 
+// SplitRequest cuts a request of the form {"method":NAME,"args":ARGS}. It is valid if [Type.ReadArguments] accepts args.
+func SplitRequest(request []byte) (method, args string, ok bool) {
+	r := reader{text: string(request)}
+	if !r.takeAll(`{"method":`) {
+		return "", "", false
+	}
+	if method, ok = r.string(); !ok || !r.takeAll(`,"args":`) {
+		return "", "", false
+	}
+	args, ok = strings.CutSuffix(r.text[r.at:], "}")
+	return method, args, ok
+}
+
+// ReadArguments is like a strict [Type.Decode], but may refuse valid text, and then leaves the value partly set.
+func (t *Type) ReadArguments(text string, pointer any) bool {
+	// The request itself is one level of nesting.
+	return t.read(text, reflect.ValueOf(pointer).Elem(), 1)
+}
+
 func (t *Type) read(text string, to reflect.Value, depth int) bool {
 	r := reader{text: text}
 	return r.value(t, to, depth) && r.at == len(text)

@@ -123,6 +123,16 @@ func (t *Type) RoutingKey() (name string) {
 	return name
 }
 
+// RouteOf returns the routing key in the record that pointer points to, or "".
+func (t *Type) RouteOf(pointer any) string {
+	for i := range t.fields {
+		if f := &t.fields[i]; f.routing {
+			return f.of(reflect.ValueOf(pointer).Elem()).String()
+		}
+	}
+	return ""
+}
+
 // An analysis adds a type and its parts to the cache. They may refer to each other, so each is added before it is complete.
 type analysis struct {
 	// path leads to the current field, as in main.order, Lines, Price.
