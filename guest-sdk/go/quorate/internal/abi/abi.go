@@ -38,8 +38,8 @@ func (bytes Bytes) Take() []byte {
 }
 
 // kept references the buffers that the host allocated or has yet to read, until the call ends. The garbage collector
-// cannot see the host's pointers.
-var kept [][]byte
+// cannot see the host's pointers. The initial capacity spares a typical call from growing it.
+var kept = make([][]byte, 0, 64)
 
 // Keep keeps bytes alive until the call ends, and returns their address and length.
 func Keep(bytes []byte) Bytes {

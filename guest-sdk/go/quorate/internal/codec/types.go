@@ -71,7 +71,7 @@ func (f *field) omits(value reflect.Value) bool {
 // The cache saves fuel on every row after the first, and for a type that is part of several others. It never affects a
 // result. Its keys are the addresses of types, which are cheaper to hash than interfaces.
 var (
-	cache     = map[uintptr]*Type{}
+	cache     = make(map[uintptr]*Type, 24) // a typical call does not grow it
 	cacheLock sync.Mutex
 )
 
