@@ -9,12 +9,16 @@ package codec
 
 import (
 	"reflect"
+	"slices"
 	"strconv"
 	"time"
 )
 
-// initialBytes fits a typical row.
-const initialBytes = 256
+const (
+	// initialBytes fits a typical row.
+	initialBytes     = 256
+	maxReservedBytes = 128 << 10
+)
 
 // Marshal is like [Type.Encode], but returns JSON text.
 func Marshal[T any](value T, role, name string) []byte {
@@ -65,7 +69,12 @@ func (t *Type) writeRecord(out []byte, from reflect.Value, depth int) (_ []byte,
 
 func (t *Type) writeList(out []byte, from reflect.Value, depth int) (_ []byte, err *Error) {
 	out = append(out, '[')
-	for i := range from.Len() {
+	start, length := len(out), from.Len()
+	for i := range length {
+		if i == 1 {
+			// The first item suggests the size of the rest. Growing in steps would leave several times as much garbage.
+			out = slices.Grow(out, min((len(out)-start+1)*(length-1)*9/8, maxReservedBytes))
+		}
 		if i > 0 {
 			out = append(out, ',')
 		}
