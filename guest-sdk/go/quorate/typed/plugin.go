@@ -97,7 +97,7 @@ func NewPlugin() *Plugin {
 			panic("typed.NewPlugin was called twice; pass one plugin to all definitions")
 		}
 		exported = true
-		growStack(0)
+		reserveMemory()
 	}
 	p.export()
 	return p
