@@ -2,6 +2,9 @@
 //
 // The decoder of encoding/json does not fit: it accepts missing and miscapitalized fields, replaces invalid text,
 // and reports no list indexes. A JSON value here is nil, bool, string, [Raw], []any or [Object].
+//
+// [Marshal] and [Unmarshal] skip that intermediate value where they can: see write.go and read.go. The general path, in
+// values.go, defines the results and the errors of both.
 package codec
 
 import (

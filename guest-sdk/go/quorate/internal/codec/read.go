@@ -1,9 +1,10 @@
 package codec
 
 // The direct reader fills a Go value from JSON text without building a JSON value first. It accepts what the SDKs write:
-// no white space, and only known fields, once each but in any order. For a record with the integer "id":
+// no white space, and each field once, in any order. For a record with the integer "id":
 //
 //	{"id":7}            is read directly
+//	{"id":7,"old":1}    too, unless unknown fields are errors
 //	{"id":7.0}          is left to [Parse] and [Type.Decode], which accept it
 //	{"id":"7"}          is left to them too, and they name the error
 //
@@ -33,7 +34,7 @@ func Unmarshal[T any](text []byte) (value T, err error) {
 // Unmarshal stores JSON text in the zero value that pointer points to. It ignores unknown fields.
 func (t *Type) Unmarshal(text []byte, pointer any) error {
 	to := reflect.ValueOf(pointer).Elem()
-	if t.read(string(text), to, 0) {
+	if r := (reader{text: string(text)}); r.all(t, to, 0) {
 		return nil
 	}
 	to.SetZero()
@@ -62,19 +63,41 @@ func SplitRequest(request []byte) (method, args string, ok bool) {
 
 // ReadArguments is like a strict [Type.Decode], but may refuse valid text, and then leaves the value partly set.
 func (t *Type) ReadArguments(text string, pointer any) bool {
+	r := reader{text: text, strict: true}
 	// The request itself is one level of nesting.
-	return t.read(text, reflect.ValueOf(pointer).Elem(), 1)
+	return r.all(t, reflect.ValueOf(pointer).Elem(), 1)
 }
 
-func (t *Type) read(text string, to reflect.Value, depth int) bool {
-	r := reader{text: text}
-	return r.value(t, to, depth) && r.at == len(text)
+// isReadable reports whether the reader knows a type and its parts, as far as they are analyzed. It would otherwise
+// give up in the middle of every row.
+func (t *Type) isReadable() bool {
+	switch t.kind {
+	case scalarKind:
+		return t.scalar.form != textualForm && t.scalar.form != nullForm
+	case pointerKind, listKind:
+		return !t.item.isUnreadable
+	case mapKind:
+		return !t.key.isUnreadable && !t.item.isUnreadable
+	case recordKind:
+		for i := range t.fields {
+			if t.fields[i].isUnreadable {
+				return false
+			}
+		}
+		return !t.hasOddName && len(t.fields) <= maxReadFields
+	}
+	return false
 }
 
 // A reader's methods report whether they accepted the text. The caller checks what follows, such as the rest of 7.0.
 type reader struct {
-	text string
-	at   int
+	text   string
+	at     int
+	strict bool // refuses unknown fields
+}
+
+func (r *reader) all(t *Type, to reflect.Value, depth int) bool {
+	return r.value(t, to, depth) && r.at == len(r.text)
 }
 
 func (r *reader) take(c byte) bool {
@@ -111,7 +134,7 @@ func (r *reader) value(t *Type, to reflect.Value, depth int) bool {
 	case depth == maxDepth:
 		return false
 	case t.kind == recordKind:
-		return !t.hasOddName && len(t.fields) <= maxReadFields && r.take('{') && r.record(t, to, depth+1)
+		return !t.isUnreadable && r.take('{') && r.record(t, to, depth+1)
 	case t.kind == listKind:
 		return r.take('[') && r.list(t, to, depth+1)
 	case t.kind == mapKind:
@@ -122,18 +145,27 @@ func (r *reader) value(t *Type, to reflect.Value, depth int) bool {
 
 func (r *reader) record(t *Type, to reflect.Value, depth int) bool {
 	var seen uint64
-	for i := 0; !r.take('}'); i++ {
-		if seen != 0 && !r.take(',') {
+	for i, start := 0, r.at; ; i++ {
+		isFirst := r.at == start
+		if r.take('}') {
+			break
+		}
+		if !isFirst && !r.take(',') {
 			return false
 		}
 		// The search starts after the previous field, so fields in their declared order match at once.
-		for tries := len(t.fields); ; i, tries = i+1, tries-1 {
-			if tries == 0 {
-				return false
-			}
+		tries := len(t.fields)
+		for ; tries > 0; i, tries = i+1, tries-1 {
 			if i %= len(t.fields); seen&(1<<i) == 0 && r.takeAll(t.fields[i].label) {
 				break
 			}
+		}
+		if tries == 0 {
+			if r.strict || !r.skipUnknown(t) {
+				return false
+			}
+			i--
+			continue
 		}
 		seen |= 1 << i
 		if f := &t.fields[i]; !(f.optional && r.takeNull()) && !r.value(f.Type, f.of(to), depth) {
@@ -141,6 +173,20 @@ func (r *reader) record(t *Type, to reflect.Value, depth int) bool {
 		}
 	}
 	return t.required&^seen == 0
+}
+
+// skipUnknown skips a scalar member that is no field of a record, such as one that an earlier version stored.
+func (r *reader) skipUnknown(t *Type) bool {
+	if name, ok := r.string(); !ok || t.hasField(name) || !r.take(':') {
+		return false
+	}
+	var ok bool
+	if strings.HasPrefix(r.text[r.at:], `"`) {
+		_, ok = r.string()
+	} else {
+		_, ok = r.word()
+	}
+	return ok
 }
 
 func (r *reader) list(t *Type, to reflect.Value, depth int) bool {
@@ -196,12 +242,8 @@ func (r *reader) scalar(s *scalar, to reflect.Value) bool {
 		*to.Addr().Interface().(*time.Time), r.at = value, end
 		return ok && r.take('"')
 	case floatForm:
-		start := r.at
-		for r.at < len(r.text) && r.text[r.at] != ',' && r.text[r.at] != ']' && r.text[r.at] != '}' {
-			r.at++
-		}
-		// ParseFloat also accepts forms such as 0x1p2 and .5.
-		return isValid([]byte(r.text[start:r.at])) && s.decode(Raw(r.text[start:r.at]), to)
+		word, ok := r.word()
+		return ok && s.decode(Raw(word), to)
 	case integer64Form:
 		start := r.at
 		if r.take('"') && r.integer(s, to) && r.take('"') {
@@ -235,6 +277,15 @@ func (r *reader) integer(s *scalar, to reflect.Value) bool {
 		to.SetInt(number)
 	}
 	return s.lowest <= number && number <= s.highest
+}
+
+// word returns the text of a valid scalar, such as 1.5 or null.
+func (r *reader) word() (_ string, ok bool) {
+	start := r.at
+	for r.at < len(r.text) && r.text[r.at] != ',' && r.text[r.at] != ']' && r.text[r.at] != '}' {
+		r.at++
+	}
+	return r.text[start:r.at], isValid([]byte(r.text[start:r.at]))
 }
 
 // string accepts only valid Unicode.

@@ -42,6 +42,8 @@ type Type struct {
 	isDerived bool
 	// hasOddName marks a record in which a field's name needs escapes.
 	hasOddName bool
+	// isUnreadable marks a type that the direct reader does not try.
+	isUnreadable bool
 	// required has a bit for each of a record's first 64 fields that is not optional.
 	required uint64
 }
@@ -169,9 +171,14 @@ func (a *analysis) of(source reflect.Type) *Type {
 	}
 	t := &Type{source: source, scalar: scalarOf(source)}
 	cache[address] = t
-	if t.scalar.form != noForm {
-		return t
+	if t.scalar.form == noForm {
+		a.addParts(t, source)
 	}
+	t.isUnreadable = !t.isReadable()
+	return t
+}
+
+func (a *analysis) addParts(t *Type, source reflect.Type) {
 	_, custom := methodsOf(source).(json.Marshaler)
 	switch kind := source.Kind(); {
 	case custom:
@@ -191,7 +198,6 @@ func (a *analysis) of(source reflect.Type) *Type {
 		a.fail("unsupported type " + source.String() + "; use a string, number, bool, time.Time, struct, pointer, " +
 			"slice, or map with string keys")
 	}
-	return t
 }
 
 func (a *analysis) addFields(t *Type, source reflect.Type, parent []int) {
