@@ -207,7 +207,7 @@ fn test(workspace: &Workspace, server: &Server) -> Result<()> {
     let arguments = ["test", "-count=1", "-timeout=5m", "-vet=off"];
     for project in [PROBE, TYPED_TEMPLATE] {
         let module = module_of(workspace, Path::new(project))?;
-        run(go(&module, &arguments).args([".", "quorate/typed/access"]))?;
+        run(go(&module, &arguments).args([".", "quorate/..."]))?;
     }
     let mut tests = go(&workspace.cache.join("application"), &arguments);
     run(server.set_environment(tests.arg("quorate/client/...")))
