@@ -35,7 +35,7 @@ const TOOLS_VENV: &str = "dev";
 const TEST_VENV: &str = "test";
 const SDK: &str = "guest-sdk/python";
 /// The directories whose Python files are linted with the SDK's settings.
-const LINTED: [&str; 3] = ["examples", "guest-sdk", "tests"];
+const LINTED: [&str; 4] = ["benchmarks", "examples", "guest-sdk", "tests"];
 /// The directories whose Python files are not source, and so need no annotations.
 const TESTS: [&str; 2] = ["guest-sdk/python/tests", "tests"];
 /// The tests that assert the static types of the SDK and of generated stubs.
