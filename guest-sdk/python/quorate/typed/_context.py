@@ -58,7 +58,7 @@ class Context(QueryContext):
     @property
     def time(self) -> datetime:
         """The log time, in UTC."""
-        return _json.EPOCH + self.time_ms * _json.MILLISECOND
+        return _json.time_at(self.time_ms)
 
     def emit(self, event: Event[T], payload: T) -> None:
         """Sends an event to the group's watchers and consumers, under this call's routing key."""

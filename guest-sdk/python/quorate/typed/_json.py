@@ -21,6 +21,16 @@ MILLISECOND = timedelta(milliseconds=1)
 _WIDE_INTEGER = re.compile(r"0|-?[1-9][0-9]{0,19}")
 _DECIMAL = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?")
 _TIME = re.compile(r"(?ai)\d{4}-\d\d-\d\dT([01]\d|2[0-3]):\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:[0-5]\d)")
+#: The form in which times are written, after `_ZERO_DIGITS`. Comparing with it costs less than `_TIME`.
+_WRITTEN_TIME = b"0000-00-00T00:00:00.000Z"
+_ZERO_DIGITS = bytes.maketrans(b"123456789", b"000000000")
+#: The pieces of a formatted time, with their punctuation.
+_YEAR, _DATE, _HOUR, _CLOCK = (
+    tuple(form % number for number in range(100)) for form in (b"%02d", b"-%02d", b"T%02d", b":%02d")
+)
+_FRACTION = tuple(b".%03dZ" % number for number in range(1000))
+#: Below this time, the float of its seconds is exact to the microsecond.
+_FLOAT_TIME_MS_MAX = 2**32 * 1000
 _WHITESPACE = " \t\n\r"
 _BRACKET_STEPS = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")
 _NOT_BRACKETS = bytes(byte for byte in range(256) if byte not in b"[{]}")
@@ -53,6 +63,8 @@ _DECODER = json.JSONDecoder(parse_constant=_refuse_constant)
 # The C code behind `json`, whose Python wrappers cost more than converting a small value.
 _scan = make_scanner(cast(Any, _DECODER))
 _encode = make_encoder(None, json.JSONEncoder().default, encode_basestring, None, ":", ",", False, False, True)
+# Looking up a class method allocates a bound method each time.
+_from_iso_format, _from_timestamp = datetime.fromisoformat, datetime.fromtimestamp
 
 
 def dump(value: object) -> bytes:
@@ -187,8 +199,12 @@ def encode_bytes(value: object) -> str:
     return binascii.b2a_base64(value, newline=False).decode()
 
 
-def decode_time(value: object) -> datetime:
+def decode_time(value: Any) -> datetime:
     try:
+        is_written = type(value) is str and value.encode().translate(_ZERO_DIGITS) == _WRITTEN_TIME
+        # Python 3.14 would accept the hour 24.
+        if is_written and (value[12] != "4" or value[11] != "2"):
+            return _from_iso_format(value)
         if isinstance(value, str) and _TIME.fullmatch(value):
             time = utc(datetime.fromisoformat(value.upper()))
             return time.replace(microsecond=time.microsecond // 1000 * 1000)
@@ -198,7 +214,18 @@ def decode_time(value: object) -> datetime:
 
 
 def encode_time(value: object) -> str:
+    if type(value) is datetime and value.tzinfo is UTC:
+        return format_utc(value).decode()
     return utc(value).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def format_utc(time: datetime) -> bytes:
+    """Formats a time in UTC, for less than half the fuel of `isoformat`."""
+    year = time.year
+    return b"".join((
+        _YEAR[year // 100], _YEAR[year % 100], _DATE[time.month], _DATE[time.day],
+        _HOUR[time.hour], _CLOCK[time.minute], _CLOCK[time.second], _FRACTION[time.microsecond // 1000],
+    ))  # fmt: skip
 
 
 def utc(value: object) -> datetime:
@@ -212,3 +239,10 @@ def utc(value: object) -> datetime:
 
 def milliseconds(time: datetime) -> int:
     return (utc(time) - EPOCH) // MILLISECOND
+
+
+def time_at(time_ms: int) -> datetime:
+    """The inverse of `milliseconds`."""
+    if 0 <= time_ms < _FLOAT_TIME_MS_MAX:
+        return _from_timestamp(time_ms / 1000, UTC)
+    return EPOCH + time_ms * MILLISECOND

@@ -70,7 +70,7 @@ class Harness:
     @property
     def time(self) -> datetime:
         """The log time, which only `advance` changes."""
-        return _json.EPOCH + self._time_ms * _json.MILLISECOND
+        return _json.time_at(self._time_ms)
 
     def set_user(self, issuer: str, subject: str, claims: dict[str, Any] | None = None) -> None:
         """Sets `caller` to an end user of the group's tenant."""
