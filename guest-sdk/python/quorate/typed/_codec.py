@@ -33,6 +33,12 @@ class Codec:
     #: The codecs of its items or fields.
     parts: list["Codec"] = dataclasses.field(default_factory=list)
     has_post_init: bool = False
+    #: For `compiled`: a record's fields, the function that combines the converters of `parts`, or an enum's values.
+    record: "Record | None" = None
+    wrap: Callable[..., Convert] | None = None
+    members: Mapping[Any, object] | None = None
+    #: Returns the JSON text of what `encode` would return, for less fuel.
+    write: Callable[[object], bytes] | None = None
 
     def resolved_schema(self) -> Schema:
         schema: Schema = self.schema["$ref"].schema if "$ref" in self.schema else self.schema
@@ -43,9 +49,16 @@ class Codec:
         schema = self.resolved_schema()
         return schema.get("type"), schema.get("format") or schema.get("contentEncoding")
 
+    def present(self) -> "Codec":
+        """Returns the codec of the values other than None."""
+        return self.parts[0].present() if self.nullable else self
+
+    def read(self, stored: bytes) -> Any:
+        return self.load(_json.parse(stored))
+
     def dump(self, value: object, what: str) -> bytes:
         try:
-            return _json.dump(self.encode(value))
+            return _json.dump(self.encode(value)) if self.write is None else self.write(value)
         except Mismatch as error:
             raise TypeError(f"invalid {what}: {error}") from None
 
@@ -62,8 +75,9 @@ def stored_form(codec: Codec) -> Codec:
     reachable = [codec]
     for each in reachable:
         reachable.extend(part for part in each.parts if part not in reachable)
-    is_checked = any(each.has_post_init for each in reachable)
-    return dataclasses.replace(codec, encode=encode if is_checked else codec.encode, decode=codec.load)
+    if any(each.has_post_init for each in reachable):
+        return dataclasses.replace(codec, encode=encode, write=None, decode=codec.load)
+    return dataclasses.replace(codec, decode=codec.load)
 
 
 def _is_mutable(value: Any) -> bool:
@@ -89,7 +103,7 @@ SPREAD = object()
 Arguments = Annotated[T, SPREAD]
 
 
-def _items(converts: Iterable[Convert], values: object) -> list[Any]:
+def convert_items(converts: Iterable[Convert], values: object) -> list[Any]:
     if not isinstance(values, (list, tuple)):
         raise Mismatch("expected an array")
     converted = []
@@ -104,7 +118,7 @@ def _items(converts: Iterable[Convert], values: object) -> list[Any]:
 def _tuple(converts: tuple[Convert, ...], values: object) -> tuple[Any, ...]:
     if not isinstance(values, (list, tuple)) or len(values) != len(converts):
         raise Mismatch(f"expected an array of {len(converts)} items")
-    return tuple(_items(converts, values))
+    return tuple(convert_items(converts, values))
 
 
 def _entries(convert: Convert, values: object) -> dict[str, Any]:
@@ -123,7 +137,7 @@ def _any(value: object) -> object:
     if isinstance(value, dict):
         return _entries(_any, value)
     if isinstance(value, (list, tuple)):
-        return _items(repeat(_any), value)
+        return convert_items(repeat(_any), value)
     if type(value) not in (NoneType, str, bool, int, float):
         raise Mismatch("expected a JSON value")
     return _SCALARS[type(value)].encode(value)
@@ -152,12 +166,13 @@ def _choice(members: Mapping[Any, object]) -> Codec:
         return table[value]
 
     names = {member: name for name, member in members.items()}
-    return _scalar(partial(look_up, names), partial(look_up, members), type="string", enum=list(members))
+    codec = _scalar(partial(look_up, names), partial(look_up, members), type="string", enum=list(members))
+    return dataclasses.replace(codec, members=members)
 
 
 def _container(wrap: Callable[..., Convert], parts: list[Codec], **schema: object) -> Codec:
     encode, decode, load = (wrap(*(getattr(part, way) for part in parts)) for way in ("encode", "decode", "load"))
-    return Codec(encode, decode, load, schema, parts=parts)
+    return Codec(encode, decode, load, schema, parts=parts, wrap=wrap)
 
 
 @dataclasses.dataclass(eq=False)
@@ -172,23 +187,27 @@ class Record:
     """The fields of a dataclass, or with `SimpleNamespace`, the parameters of a method, which decode to a dict."""
 
     def __init__(self, cls: type[Any]) -> None:
-        self._cls = cls
+        self.cls = cls
         self._create: Callable[..., object] = cls
-        self._fields: dict[str, Codec] = {}
+        self.fields: dict[str, Codec] = {}
+        self.defaults: dict[str, Default] = {}
+        #: The functions that `compiled` has generated for this record.
+        self.generated: dict[str, Convert] = {}
         # The fields again, in the form that is cheapest for each conversion.
         self._names: set[str] = set()
         self._encoders: list[tuple[str, Convert, bool]] = []
         self._decoders: list[tuple[str, Convert, Default]] = []
         self._loaders: list[tuple[str, Convert, Default]] = []
         schema = {"type": "object", "properties": {}, "required": []}
-        self.codec = Codec(self._encode, self._decode, self._load, schema, has_post_init=hasattr(cls, "__post_init__"))
+        has_post_init = hasattr(cls, "__post_init__")
+        self.codec = Codec(self._encode, self._decode, self._load, schema, has_post_init=has_post_init, record=self)
 
     def add(self, name: str, codec: Codec, default: Default) -> None:
         if codec.nullable:
             if default and default() is not None:
                 raise TypeError("a field that can be None must default to None, because null means absent")
             default = NoneType
-        self._fields[name] = codec
+        self.fields[name], self.defaults[name] = codec, default
         self._names.add(name)
         self._encoders.append((name, codec.encode, codec.nullable))
         self._decoders.append((name, codec.decode, default))
@@ -199,10 +218,10 @@ class Record:
             self.codec.schema["required"].append(name)
 
     def add_fields(self, variables: Mapping[object, Codec], skip: str = "") -> "Record":
-        hints = get_type_hints(self._cls, include_extras=True)
-        fields = dataclasses.fields(self._cls)
-        if inspect.signature(self._cls).parameters.keys() != {field.name for field in fields}:
-            raise TypeError(f"{self._cls.__name__} must take exactly its fields; remove InitVar and init=False")
+        hints = get_type_hints(self.cls, include_extras=True)
+        fields = dataclasses.fields(self.cls)
+        if inspect.signature(self.cls).parameters.keys() != {field.name for field in fields}:
+            raise TypeError(f"{self.cls.__name__} must take exactly its fields; remove InitVar and init=False")
         for field in fields:
             default: Default = None
             if field.default_factory is not dataclasses.MISSING:
@@ -210,18 +229,15 @@ class Record:
             elif field.default is not dataclasses.MISSING:
                 default = repeat(field.default).__next__
             if field.name != skip:
-                with defining(f"{self._cls.__name__}.{field.name}"):
+                with defining(f"{self.cls.__name__}.{field.name}"):
                     if _is_mutable(field.default):
                         raise TypeError("all instances would share this mutable default; use default_factory")
                     self.add(field.name, derive(hints[field.name], variables), default)
         return self
 
-    def field(self, name: str) -> Codec:
-        return self._fields[name]
-
     def _encode(self, record: object) -> dict[str, Any]:
-        if not isinstance(record, self._cls):
-            raise Mismatch(f"expected {self._cls.__name__}, not {type(record).__name__}")
+        if not isinstance(record, self.cls):
+            raise Mismatch(f"expected {self.cls.__name__}, not {type(record).__name__}")
         encoded = {}
         try:
             for name, encode, nullable in self._encoders:
@@ -240,7 +256,7 @@ class Record:
             raise Mismatch("expected an object")
         if strict and not self._names.issuperset(source):
             unknown = next(filterfalse(self._names.__contains__, source))
-            raise Mismatch(f"unknown field; expected {', '.join(self._fields) or 'no fields'}").within(unknown)
+            raise Mismatch(f"unknown field; expected {', '.join(self.fields) or 'no fields'}").within(unknown)
         values = {}
         try:
             for name, convert, default in self._decoders if strict else self._loaders:
@@ -253,7 +269,7 @@ class Record:
                     raise Mismatch("missing required field")
         except Mismatch as error:
             raise error.within(name) from None
-        if self._cls is SimpleNamespace:
+        if self.cls is SimpleNamespace:
             return values
         try:
             return self._create(**values)
@@ -277,6 +293,8 @@ class _RemoteFields(Record):
 
     def __init__(self, cls: type[Any]) -> None:
         super().__init__(cls)
+        # Generated code would not rename the fields.
+        self.codec = dataclasses.replace(self.codec, record=None)
         self._keys = {field.name: field.metadata.get("json", field.name) for field in dataclasses.fields(cls)}
         self._optional = {field.name for field in dataclasses.fields(cls) if field.default is None}
         self._create = lambda **values: cls(**{name: values[key] for name, key in self._keys.items()})
@@ -285,14 +303,14 @@ class _RemoteFields(Record):
         super().add(self._keys[name], codec, default)
 
     def _encode(self, record: object) -> dict[str, Any]:
-        if not isinstance(record, self._cls):
-            raise Mismatch(f"expected the stub's {self._cls.__name__}, not {type(record).__name__}")
+        if not isinstance(record, self.cls):
+            raise Mismatch(f"expected the stub's {self.cls.__name__}, not {type(record).__name__}")
         encoded: dict[str, Any] = {}
         try:
             for name, key in self._keys.items():
                 value = getattr(record, name)
                 if name not in self._optional or (value is not None and value is not NULL):
-                    encoded[key] = self._fields[key].encode(value)
+                    encoded[key] = self.fields[key].encode(value)
                 elif value is NULL:
                     encoded[key] = None
         except Mismatch as error:
@@ -356,7 +374,7 @@ def derive(hint: Any, variables: Mapping[object, Codec] = {}) -> Codec:
         codec = _container(lambda some: lambda value: None if value is None else some(value), [part], anyOf=either)
         return dataclasses.replace(codec, nullable=True)
     if origin is list and parts:
-        return _container(lambda item: partial(_items, repeat(item)), parts, type="array", items=parts[0].schema)
+        return _container(lambda item: partial(convert_items, repeat(item)), parts, type="array", items=parts[0].schema)
     if origin is dict and parts and parts[0].encode is _json.text:
         schema: Schema = {"type": "object", "additionalProperties": parts[1].schema}
         return _container(lambda _, value: partial(_entries, value), parts, **schema)

@@ -12,6 +12,7 @@ from typing import Any, ClassVar, Generic, Literal, TypeVar, dataclass_transform
 
 from . import _json
 from ._codec import SPREAD, Codec, Default, Record, Schema, defining, derive, documented, record_of, stored_form
+from ._compiler import compiled
 
 F = TypeVar("F", bound=Callable[..., object])
 T = TypeVar("T")
@@ -70,19 +71,20 @@ class Method:
             raise TypeError("the result needs a type hint, such as `-> None`")
         arguments = self._take_arguments(parameters[2:], hints)
         self._signature = inspect.Signature(arguments)
-        self.args = self._define_args(arguments, hints)
+        self.args = compiled(self._define_args(arguments, hints))
         self.is_public = self.section in ("commands", "queries")
         if not self.is_public:
             self.args = stored_form(self.args)
-        self.result = derive(hints["return"])
+        result = derive(hints["return"])
+        self.result = compiled(result)
         self._result_label = f"result of `{self.name}`"
         description = {**documented(function), "args": self.args.schema}
         if self.is_public:
             description["result"] = self.result.schema
-        elif self.result is not derive(None) or self.routing_key is not None:
+        elif result is not derive(None) or self.routing_key is not None:
             raise TypeError("a scheduled method or callback returns None, and inherits its routing key")
         if (key := self.routing_key) is not None:
-            if key not in self.args.schema["required"] or self._record.field(key).encode is not _json.text:
+            if key not in self.args.schema["required"] or self._record.fields[key].encode is not _json.text:
                 raise TypeError(f"the routing key `{key}` must be a required argument of type str")
             description["routingKey"] = key
         if self.access:
@@ -224,7 +226,7 @@ class Event(Declaration, Generic[T]):
     _section = "events"
 
     def _derive(self, types: tuple[Any, ...]) -> Schema:
-        self._payload = derive(types[0])
+        self._payload = compiled(derive(types[0]))
         self._payload_label = f"payload of the event `{self.name}`"
         return {"payload": self._payload.schema}
 

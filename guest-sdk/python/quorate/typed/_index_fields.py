@@ -34,9 +34,7 @@ def select(row: Codec, selector: Callable[[Any], object]) -> dict[str, tuple[str
             raise TypeError(f"the row has no field `{name}`; select from {', '.join(codecs)}")
         if name in fields:
             raise TypeError(f"the field `{name}` is repeated; select it once")
-        codec = codecs[name]
-        while codec.nullable:
-            codec = codec.parts[0]
+        codec = codecs[name].present()
         kind = _TYPES.get(codec.form())
         if kind is None:
             raise TypeError(

@@ -9,6 +9,7 @@ from ..ranges import position_of
 from ..store import PAGE_PAIRS
 from . import _entries, _json, _keys
 from ._codec import Codec, Schema, derive, stored_form
+from ._compiler import compiled
 from ._context import Context, Migration, QueryContext
 from ._declarations import Declaration
 from ._index_state import IndexSet, State
@@ -134,7 +135,7 @@ class Table(Declaration, Generic[K, V]):
                     STORE.put(location, self._row.dump(row, self._row_label))
 
     def _derive(self, types: tuple[Any, ...]) -> Schema:
-        self._key, self._row = _keys.KeyCodec(types[0]), stored_form(derive(types[1]))
+        self._key, self._row = _keys.KeyCodec(types[0]), stored_form(compiled(derive(types[1])))
         self._infix = _keys.ROWS + _keys.text(self.name)
         self._row_label = f"row for the table `{self.name}`"
         return {"key": self._key.codec.schema, "row": self._row.schema}
