@@ -13,6 +13,7 @@ from typing import Any, ClassVar, Generic, Literal, TypeVar, dataclass_transform
 from . import _json
 from ._codec import SPREAD, Codec, Default, Record, Schema, defining, derive, documented, record_of, stored_form
 from ._compiler import compiled
+from ._flat import arguments_reader
 
 F = TypeVar("F", bound=Callable[..., object])
 T = TypeVar("T")
@@ -75,6 +76,7 @@ class Method:
         self.is_public = self.section in ("commands", "queries")
         if not self.is_public:
             self.args = stored_form(self.args)
+        self.read_flat = arguments_reader(self.args)
         result = derive(hints["return"])
         self.result = compiled(result)
         self._result_label = f"result of `{self.name}`"

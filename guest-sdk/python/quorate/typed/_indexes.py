@@ -167,7 +167,7 @@ class Index(Generic[K, V, Values]):
     def _load(self, encoded_key: bytes, stored: bytes) -> tuple[K, V]:
         table = self._table
         key = table._load_key(encoded_key, 0)
-        return key, table._load(table._row, key, stored)
+        return key, table._load(table._read, key, stored)
 
     def _encode_leading(self, values: object) -> bytes:
         return self._encode(values, True)

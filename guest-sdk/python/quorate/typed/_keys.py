@@ -21,7 +21,10 @@ AFTER_PARTS = b"\xff"
 _TERMINATOR = b"\x00\x01"
 INTEGER, STRING = b"\x01", b"\x02"
 _STRING_PART = STRING + b"%b" + _TERMINATOR
+_ROUTE_PREFIX = ROUTES + b"%b" + _TERMINATOR
 SIGN_BIT = 1 << 63
+#: An integer from 0 to `SMALL_MAX` is this prefix and four bytes, which needs no arithmetic on large numbers.
+SMALL_PREFIX, SMALL_MAX = INTEGER + b"\x80\x00\x00\x00", 2**32 - 1
 _OTHER_TYPE = "the key has another type"
 
 #: Encodes one part of a key, and decodes the part at an offset, returning the offset after it.
@@ -57,6 +60,11 @@ def skip_texts(source: bytes, at: int, count: int) -> int:
             return len(source)
         at = end + len(_TERMINATOR)
     return at
+
+
+def route_prefix(position: bytes) -> bytes:
+    """Equals `ROUTED.key`, for less fuel."""
+    return _ROUTE_PREFIX % (position.replace(b"\x00", b"\x00\xff") if 0 in position else position)
 
 
 def encode_route(route: str) -> bytes:
@@ -164,6 +172,7 @@ class KeyCodec(PartsEncoder):
         parts = [_part(derive(part)) for part in (get_args(hint) if self._is_tuple else [hint])]
         super().__init__([encode for encode, _ in parts])
         self._decoders = [decode for _, decode in parts]
+        self.is_integer = self.codec.form() in (("integer", None), ("string", "int64"))
 
     def decode(self, source: bytes, at: int) -> Any:
         """Raises `ValueError` unless the bytes from `at` onwards are exactly one key."""

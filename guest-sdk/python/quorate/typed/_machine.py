@@ -29,7 +29,7 @@ from ._declarations import (
 from ._index_state import IndexSet
 from ._indexes import INDEX_REJECTIONS, Index
 from ._json import Mismatch
-from ._keys import ROUTED, has_stray_keys
+from ._keys import ROUTED, has_stray_keys, route_prefix
 from ._table import Table
 
 _CONTEXTS = {"commands": Context, "queries": QueryContext, "scheduled": ScheduledContext, "callbacks": ScheduledContext}
@@ -96,6 +96,7 @@ class Dispatcher(raw.StoreMachine):
                         section, description = "scheduled", description | {"callback": True}
                     declare(section, method.name, description, self._methods)
                     self._methods[method.name] = method
+        self._by_head = {b'{"method":"%b"' % name.encode(): method for name, method in self._methods.items()}
         self._is_routed = any(method.routing_key for method in self._methods.values())
         self._tables, self._indexes = list(tables), _define_indexes(cls, tables)
         self.bind_tables()
@@ -184,16 +185,23 @@ class Dispatcher(raw.StoreMachine):
 
     def _run(self, section: str, ctx: QueryContext, request: bytes) -> bytes:
         try:
-            name, args = _parse_request(request)
-            method = self._methods.get(name)
-            if method is None or method.section != section:
-                if name == "$describe" and section == "queries":
-                    return self._description
-                if name in _operations.METHODS and section == "commands" and isinstance(ctx, Context):
-                    return _operations.run(name, args, ctx.time_ms)
-                raise self._unknown(section, name)
-            check_access(method)
-            record = method.args.decode(args)
+            # The usual form of a request needs no parser if the arguments are flat.
+            head, _, rest = request.partition(b',"args":')
+            method = self._by_head.get(head)
+            if method and method.section == section and (args := method.read_flat(rest)) is not None:
+                check_access(method)
+                record = args
+            else:
+                name, args = _parse_request(request)
+                method = self._methods.get(name)
+                if method is None or method.section != section:
+                    if name == "$describe" and section == "queries":
+                        return self._description
+                    if name in _operations.METHODS and section == "commands" and isinstance(ctx, Context):
+                        return _operations.run(name, args, ctx.time_ms)
+                    raise self._unknown(section, name)
+                check_access(method)
+                record = method.args.decode(args)
             if self._is_routed and method.is_public:
                 _route(ctx, method.routing_key, args)
         except Mismatch as error:
@@ -239,7 +247,7 @@ def _route(ctx: QueryContext, field: str | None, args: dict[str, Any]) -> None:
             raise Mismatch(f"expected 1 to {ROUTING_KEY_BYTES_MAX} bytes").within(field)
     shard = key_range()
     if shard.key() in (None, route) and ranges.owns(position := shard.position(route)):
-        ctx._route = ctx.routing_key, ROUTED.key(position)
+        ctx._route = ctx.routing_key, route_prefix(position)
         return
     if field:
         raise Mismatch("send the request with this value as its routing key").within(field)

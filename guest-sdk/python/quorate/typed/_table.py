@@ -2,19 +2,21 @@
 
 from collections.abc import Callable, Iterator
 from enum import Enum
+from struct import Struct
 from typing import Any, Generic, TypeVar
 
 from .._host import store
 from ..ranges import position_of
 from ..store import PAGE_PAIRS
 from . import _entries, _json, _keys
-from ._codec import Codec, Schema, derive, stored_form
+from ._codec import Schema, derive, stored_form
 from ._compiler import compiled
 from ._context import Context, Migration, QueryContext
 from ._declarations import Declaration
+from ._flat import row_reader
 from ._index_state import IndexSet, State
 from ._json import Mismatch
-from ._keys import STORE
+from ._keys import SMALL_MAX, SMALL_PREFIX, STORE
 from ._scans import PAGE_BYTES_MAX, Page, Row, interval, narrow, page_limit, scan
 
 K = TypeVar("K")
@@ -23,6 +25,7 @@ Old = TypeVar("Old")
 Prefix = tuple[str | int | Enum, ...]
 
 _WRITERS = (Context, Migration)
+_from_bytes = int.from_bytes
 
 
 class Table(Declaration, Generic[K, V]):
@@ -34,11 +37,16 @@ class Table(Declaration, Generic[K, V]):
 
     _section = "tables"
     _layouts: tuple[_entries.Layout, ...] = ()
+    #: The highest key that `_locate` packs itself.
+    _small_max = -1
 
     def get(self, ctx: QueryContext, key: K) -> V | None:
         """Returns a row, or None if it does not exist."""
         stored = store().get(self._locate(ctx, key))
-        return None if stored is None else self._load(self._row, key, stored)
+        try:
+            return None if stored is None else self._read(stored)
+        except Mismatch as error:
+            raise self._outdated(key, error) from None
 
     def put(self, ctx: Context | Migration, key: K, value: V) -> None:
         """Inserts or replaces a row.
@@ -47,7 +55,7 @@ class Table(Declaration, Generic[K, V]):
             Duplicate: Another row has the same values in a unique index. Nothing has changed.
             IndexKeyTooLong: The row's entry in an index would exceed 4 KiB. Nothing has changed.
         """
-        if not isinstance(ctx, _WRITERS):
+        if type(ctx) is not Context and not isinstance(ctx, _WRITERS):
             raise self._read_only()
         if self._layouts:
             self._write_indexed(ctx, self._locate(ctx, key), self._row.dump(value, self._row_label))
@@ -85,7 +93,7 @@ class Table(Declaration, Generic[K, V]):
         offset = len(base)
         for location, stored in scan(start, end, reverse, PAGE_PAIRS):
             key = self._load_key(location, offset)
-            yield key, self._load(self._row, key, stored)
+            yield key, self._load(self._read, key, stored)
 
     def page(
         self,
@@ -116,19 +124,20 @@ class Table(Declaration, Generic[K, V]):
             if len(rows) == limit or (rows and size > PAGE_BYTES_MAX):
                 return Page(rows, _json.encode_bytes(self._key.encode(rows[-1].key)))
             key = self._load_key(location, offset)
-            rows.append(Row(key, self._load(self._row, key, stored)))
+            rows.append(Row(key, self._load(self._read, key, stored)))
         return Page(rows)
 
     def convert(self, ctx: Migration, old: type[Old], function: Callable[[Old], V]) -> None:
         """Reads every row under every routing key as `old`, and replaces it with the function's result."""
         if not isinstance(ctx, Migration):
             raise TypeError("`convert` is available only in `migrate`")
-        codec = derive(old)
+        # Not compiled, because that would cost fuel here.
+        read = derive(old).read
         for route in _keys.routes():
             scoped = ctx.under(route)
             base = self._base(scoped)
             for location, stored in STORE.prefix(base):
-                row = function(self._load(codec, self._load_key(location, len(base)), stored))
+                row = function(self._load(read, self._load_key(location, len(base)), stored))
                 if self._layouts:
                     self._write_indexed(scoped, location, self._row.dump(row, self._row_label))
                 else:
@@ -137,6 +146,10 @@ class Table(Declaration, Generic[K, V]):
     def _derive(self, types: tuple[Any, ...]) -> Schema:
         self._key, self._row = _keys.KeyCodec(types[0]), stored_form(compiled(derive(types[1])))
         self._infix = _keys.ROWS + _keys.text(self.name)
+        self._small_max = SMALL_MAX if self._key.is_integer else -1
+        self._small_infix = self._infix + SMALL_PREFIX
+        self._pack_small = Struct(f">{len(self._small_infix)}sI").pack
+        self._read = row_reader(self._row)
         self._row_label = f"row for the table `{self.name}`"
         return {"key": self._key.codec.schema, "row": self._row.schema}
 
@@ -170,13 +183,15 @@ class Table(Declaration, Generic[K, V]):
     def _base(self, ctx: QueryContext) -> bytes:
         if not self._is_defined:
             raise self._undefined()
-        cached_route, prefix = ctx._route
-        if ctx.routing_key is not cached_route:
-            prefix = _keys.ROUTED.key(position_of(ctx.routing_key))
-            ctx._route = ctx.routing_key, prefix
-        return prefix + self._infix
+        route, prefix = ctx._route
+        return (prefix if route is ctx.routing_key else _enter_route(ctx)) + self._infix
 
     def _locate(self, ctx: QueryContext, key: object) -> bytes:
+        if type(key) is int and key >= 0 and key <= self._small_max:
+            route, prefix = ctx._route
+            if route is not ctx.routing_key:
+                prefix = _enter_route(ctx)
+            return prefix + self._pack_small(self._small_infix, key)
         try:
             return self._base(ctx) + self._key.encode(key)
         except Mismatch as error:
@@ -192,14 +207,16 @@ class Table(Declaration, Generic[K, V]):
         return TypeError(f"invalid key {key!r} for the table `{self.name}`: {error}")
 
     def _load_key(self, location: bytes, offset: int) -> Any:
+        if self._key.is_integer and location[offset:-4] == SMALL_PREFIX:
+            return _from_bytes(location[-4:])
         try:
             return self._key.decode(location, offset)
         except ValueError as error:
             raise self._outdated(location[offset:], error) from None
 
-    def _load(self, codec: Codec, key: object, stored: bytes) -> Any:
+    def _load(self, read: Callable[[bytes], Any], key: object, stored: bytes) -> Any:
         try:
-            return codec.load(_json.parse(stored))
+            return read(stored)
         except Mismatch as error:
             raise self._outdated(key, error) from None
 
@@ -208,3 +225,10 @@ class Table(Declaration, Generic[K, V]):
             f"the stored row {key!r} of the table `{self.name}` does not fit its type: {error}; give new fields a "
             "default, or increase `state_version` and convert the rows in `migrate`"
         )
+
+
+def _enter_route(ctx: QueryContext) -> bytes:
+    """Returns the store prefix of the context's routing key, and keeps it for the rest of the call."""
+    prefix = _keys.route_prefix(position_of(ctx.routing_key))
+    ctx._route = ctx.routing_key, prefix
+    return prefix
