@@ -3,7 +3,8 @@
 A plugin's names enter the text only as string literals, and its classes and values only as global variables.
 """
 
-from types import FunctionType, SimpleNamespace
+from functools import cache
+from types import CodeType, FunctionType, SimpleNamespace
 from typing import Any
 
 from ._codec import Convert
@@ -42,11 +43,17 @@ class Source:
         self.add(1, "except ValueError as error: raise Mismatch(str(error)) from None")
 
     def build(self) -> Convert:
-        # A trap's traceback omits the frames of files in the SDK's directory.
-        exec(compile("\n".join(self._lines), f"{__file__} (generated)", "exec"), self._globals)
+        exec(_compile("\n".join(self._lines)), self._globals)
         code = self._globals.pop("convert").__code__
         names = tuple(self._attributes.get(name, name) for name in code.co_names)
         return FunctionType(code.replace(co_names=names), self._globals)
+
+
+# Each `Harness` defines its machine's methods again.
+@cache
+def _compile(text: str) -> CodeType:
+    # A trap's traceback omits the frames of files in the SDK's directory.
+    return compile(text, f"{__file__} (generated)", "exec")
 
 
 def _takes_positions(cls: Any, names: tuple[str, ...]) -> bool:
