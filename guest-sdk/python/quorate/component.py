@@ -35,7 +35,6 @@ if _is_typed:
     from .typed._warm_up import warm_up
 
     _dispatcher: Dispatcher = _machine
-    _imports_random_late = _seeding.is_imported_late()
     warm_up()
 
 
@@ -58,8 +57,7 @@ class _TypedMachine:
 
     def __init__(self) -> None:
         # Runs during the build, after all modules have been loaded.
-        if not _imports_random_late:
-            _seeding.skip_unless_loaded()
+        _seeding.defer_unless_loaded()
 
     def apply(self, index: int, ordinal: int, time_ms: int, command: bytes) -> bytes:
         try:

@@ -1,4 +1,4 @@
-"""`random` is either seeded or unavailable."""
+"""`random` is seeded before any plugin can use it."""
 
 import importlib
 import random
@@ -9,32 +9,24 @@ import pytest
 from quorate.typed import _seeding
 
 
-@pytest.mark.parametrize(
-    ("body", "expected"),
-    [
-        ("import random", True),
-        ("from random import choice", True),
-        ("def inner():\n  import random as other", True),
-        ("import_module('random')", True),
-        ("ctx.random()", False),
-        ("import json", False),
-    ],
-)
-def test_a_late_import_is_found(body: str, expected: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    functions: dict[str, object] = {}
-    exec(f"def method(ctx):\n {body}", functions)
-    monkeypatch.setattr("gc.get_objects", lambda: [functions["method"]])
-    assert _seeding.is_imported_late() == expected
-
-
-def test_a_loaded_module_is_seeded() -> None:
+def test_a_loaded_module_is_seeded_by_the_toolchain() -> None:
     seed = random.seed
-    _seeding.skip_unless_loaded()
+    _seeding.defer_unless_loaded()
     assert random.seed is seed
 
 
-def test_an_unseeded_module_is_unloaded(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_another_is_seeded_by_its_first_import(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delitem(sys.modules, "random")
-    _seeding.skip_unless_loaded()
-    importlib.import_module("random").seed()
+    monkeypatch.setattr(sys, "meta_path", list(sys.meta_path))
+    _seeding.defer_unless_loaded()
+    built = importlib.import_module("random")
+    state_in_snapshot = built.getstate()
+    built.seed()
     assert "random" not in sys.modules
+    assert built.getstate() == state_in_snapshot
+
+    late = importlib.import_module("random")
+    assert late is built
+    assert late.getstate() != state_in_snapshot
+    late.seed(1)
+    assert late.random() == random.Random(1).random()
