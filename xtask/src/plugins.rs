@@ -47,6 +47,15 @@ pub(crate) const TYPED_PLUGINS: [(&str, &str, &str); 4] = [
     ("go", "tests/typed/go", "probe-go"),
 ];
 
+/// Further typed plugins, which earlier releases do not have.
+const ROW_PLUGINS: [(&str, &str, &str); 5] = [
+    ("rust", "benchmarks/tpcb/rust", "tpcb-rust"),
+    ("js", "benchmarks/tpcb/typescript", "tpcb-typescript"),
+    ("python", "benchmarks/tpcb/python", "tpcb-python"),
+    ("go", "benchmarks/tpcb/go", "tpcb-go"),
+    ("js", "guest-sdk/js/tests/random-rows", "random-rows"),
+];
+
 /// The sources of the toolchain, which every build depends on.
 const TOOLCHAIN_INPUTS: [&str; 6] = [
     "tools/toolchain/src",
@@ -84,7 +93,9 @@ fn written_in(language: &'static str) -> Vec<Plugin> {
     let mut add = |source: &str, name: &str| {
         plugins.push(Plugin { language, source: source.into(), name: name.into() });
     };
-    for (_, source, name) in TYPED_PLUGINS.into_iter().filter(|(other, ..)| *other == language) {
+    for (_, source, name) in
+        TYPED_PLUGINS.into_iter().chain(ROW_PLUGINS).filter(|(other, ..)| *other == language)
+    {
         add(source, name);
     }
     if language == "rust" {

@@ -127,7 +127,7 @@ pub(crate) async fn run(arguments: &Arguments) {
         }
         if is_selected(Part::Typed) {
             log_progress("typed methods");
-            print(typed::measure());
+            typed::measure().into_iter().for_each(&mut print);
         }
         if is_selected(Part::Depth) {
             log_progress("counted call depth");

@@ -15,6 +15,7 @@ mod orders;
 pub(crate) mod probe;
 mod python_library;
 mod resharding;
+mod rows;
 mod scheduler;
 mod tables;
 
@@ -65,6 +66,16 @@ macro_rules! languages {
                 failing_calls::sweep_needs_no_further_timer
                 failing_calls::only_operators_retry_and_cancel_a_failing_call
             );
+
+            #[test]
+            fn keeps_the_books_and_its_fuel_budget() {
+                super::rows::keeps_the_books_and_its_fuel_budget(stringify!($language));
+            }
+
+            #[test]
+            fn rich_schemas_cost_little_more_than_plain_ones() {
+                super::rows::rich_schemas_cost_little_more_than_plain_ones(stringify!($language));
+            }
         }
     )*};
     (@tests $language:ident $($module:ident::$test:ident)*) => {$(

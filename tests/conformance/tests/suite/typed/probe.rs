@@ -15,8 +15,13 @@ pub(crate) struct Probe {
 impl Probe {
     /// Returns `None` if the language is skipped.
     pub(crate) fn start(language: &'static str) -> Option<Self> {
+        Self::start_plugin(language, &format!("probe-{language}"))
+    }
+
+    /// Like [`Self::start`], for another typed plugin.
+    pub(crate) fn start_plugin(language: &'static str, name: &str) -> Option<Self> {
         let toolchain = if language == "typescript" { "js" } else { language };
-        let subject = component_unless_skipped(toolchain, &format!("probe-{language}"))?;
+        let subject = component_unless_skipped(toolchain, name)?;
         let replica =
             ScriptReplica::new(subject.plugin.clone(), subject.digest, subject.limits.clone()).unwrap();
         Some(Self { language, subject, replica })
