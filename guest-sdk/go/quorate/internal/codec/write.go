@@ -73,7 +73,9 @@ func (t *Type) writeList(out []byte, from reflect.Value, depth int) (_ []byte, e
 	for i := range length {
 		if i == 1 {
 			// The first item suggests the size of the rest. Growing in steps would leave several times as much garbage.
-			out = slices.Grow(out, min((len(out)-start+1)*(length-1)*9/8, maxReservedBytes))
+			// One that is larger than a typical row may be an exception.
+			itemBytes := min(len(out)-start+1, initialBytes)
+			out = slices.Grow(out, min(itemBytes*(length-1)*9/8, maxReservedBytes))
 		}
 		if i > 0 {
 			out = append(out, ',')
