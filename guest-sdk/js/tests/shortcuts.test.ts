@@ -25,8 +25,8 @@ test("generated codecs give the values, the text and the errors of the general c
   for (let round = 0; round < SCHEMAS; round++) {
     const sampled = samples.schema();
     // A plain object of schemas has its own validation.
-    const isNested = round % 4 === 0;
-    const schema = isNested ? { n: z.int(), a: sampled.schema } : sampled.schema;
+    const isNested = round % 2 === 0;
+    const schema = isNested ? { n: z.int().min(0), a: sampled.schema } : sampled.schema;
     const [codecs, expected] = [new Codecs(), general(schema)];
     const [incoming, outgoing] = [codecs.incoming(schema), codecs.outgoing(schema)];
     const stored = described(() => codecs.stored(schema).json).startsWith("{") ? codecs.stored(schema) : undefined;
@@ -72,6 +72,30 @@ test("zod does not run for valid values with bounds, enums, optional fields and 
   for (const { write } of [outgoing, stored]) assert.equal(write(row), json);
   for (const { decode } of [incoming, stored]) assert.deepEqual(decode({ ...row, amount: "1" }), { ...row, tags: [] });
   assert.throws(() => stored.write({ ...row, amount: -1n }));
+});
+
+test("zod runs only for the fields of a plain object that need it", () => {
+  const [count, note] = [z.int().min(0).meta({ example: 1 }), z.string().max(9).nullable()];
+  const stored = new Codecs().stored({ count, note, tags: z.record(z.string(), z.int().min(0)) });
+  for (const schema of [count, note]) schema._zod.run = schema._zod.parse = () => assert.fail("zod has run");
+  assert.deepEqual(stored.decode({ count: 1, tags: { a: 1 } }), { count: 1, note: null, tags: { a: 1 } });
+  assert.equal(stored.write({ count: 1, note: "", tags: {} }), '{"count":1,"note":"","tags":{}}');
+});
+
+test("a default that changes is computed once for each value", () => {
+  let last = 0;
+  const { write } = new Codecs().stored(z.object({ id: z.int().default(() => ++last), name: z.string().trim() }));
+  last = 0;
+  assert.equal(write({ name: " a " }), '{"id":1,"name":"a"}');
+});
+
+test("a shared part of a schema is compiled once", () => {
+  let row: z.ZodType = z.object({ v: z.int().min(0) });
+  for (let level = 0; level < 10; level++) row = z.object({ a: row, b: row }).meta({ id: `Level${level}` });
+  const codecs = new Codecs();
+  const form = codecs.validatedForm(row, codecs.stored(row).json);
+  assert.ok(form?.kind === "object" && form.fields[0]?.form === form.fields[1]?.form);
+  assert.equal(compileTable("t", table(z.int(), row), codecs).checked, undefined);
 });
 
 test("a page is copied as text only while its rows are unread, and only into its own schema", () => {

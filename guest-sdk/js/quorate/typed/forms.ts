@@ -16,26 +16,27 @@ export type Form = { json: JsonSchema; rules: Rules } & (
   | { kind: "nullable"; present: Form }
   | { kind: "array"; items: Form }
   | { kind: "object"; fields: FormField[] }
-  /** Only the general converter handles it. It has no rules, because schemas with rules consist of the other kinds. */
+  /** Only the general converter handles it. Schemas with bounds or defaults consist of the other kinds. */
   | { kind: "other" }
 );
 
 const SCALARS = ["boolean", "integer", "number", "string", "decimal", "int64", "uint64", "time", "bytes"] as const;
 
 export class Forms {
-  /** The forms without rules, which stubs share among many types. */
-  readonly #known = new Map<JsonSchema, Form>();
+  /** Types share their parts, which would otherwise be derived and compiled once for every path to them. */
+  readonly #known = new Map<Rules, Map<JsonSchema, Form>>();
 
   constructor(private readonly schemas: JsonSchemas) {}
 
   of(schema: JsonSchema, rules = NO_RULES): Form {
     const json = this.schemas.resolve(schema);
-    if (rules !== NO_RULES) return this.#derive(json, rules);
-    let form = this.#known.get(json);
+    const known = this.#known.get(rules) ?? new Map<JsonSchema, Form>();
+    this.#known.set(rules, known);
+    let form = known.get(json);
     if (form) return form;
     // A recursive type finds this entry.
-    this.#known.set(json, { kind: "other", json, rules });
-    this.#known.set(json, (form = this.#derive(json, rules)));
+    known.set(json, { kind: "other", json, rules });
+    known.set(json, (form = this.#derive(json, rules)));
     return form;
   }
 

@@ -146,16 +146,20 @@ export class Readers extends Generator {
   }
 
   #object(fields: FormField[], source: Source): string {
-    const mayBeAbsent = ({ isOptional, form }: FormField) => isOptional || form.rules.fallback !== undefined;
+    const isNullable = ({ json }: Form) => this.converters.schemas.allows(json, "null");
+    const mayBeAbsent = ({ isOptional, form }: FormField) => isOptional || !!form.rules.fallback || isNullable(form);
     const counts = fields.map((field, at) => (mayBeAbsent(field) ? `(v${at} !== undefined)` : "1"));
     const reads = fields.map((field, at) => {
-      const { form } = field;
+      const { form, isOptional } = field;
+      const { fallback, validate } = form.rules;
       const [name, read] = [`v${at}`, this.#read(form, `v${at}`, source)];
+      const validation = validate ? `${name} = ${source.constant(validate)}(${name});` : "";
       // The general converter would take an absent value for one that it can convert.
-      if (!mayBeAbsent(field)) return (form.kind === "other" ? declineUnless(`${name} !== undefined`) : "") + read;
-      const absent = form.rules.fallback ? `${source.constant(form.rules.fallback)}()` : "undefined";
-      const isAbsent = this.converters.schemas.allows(form.json, "null") ? "=== undefined" : "== null";
-      return `if (${name} ${isAbsent}) ${name} = ${absent}; else { ${read} }`;
+      const presence = form.kind === "other" ? declineUnless(`${name} !== undefined`) : "";
+      if (!mayBeAbsent(field)) return presence + read + validation;
+      const absent = fallback ? `${source.constant(fallback)}()` : isOptional ? "undefined" : "null";
+      const isAbsent = isNullable(form) ? "=== undefined" : "== null";
+      return `if (${name} ${isAbsent}) ${name} = ${absent}; else { ${read} } ${validation}`;
     });
     // A literal costs less than assignments, but an absent field must have no key, and the order must be kept.
     const optional = fields.findIndex(({ isOptional }) => isOptional);
@@ -238,7 +242,8 @@ export class Writers extends Generator {
       const name = `v${at}`;
       const [check, value] = this.#write(form, name, source);
       const text = `${at > first ? "," : ""}${inTemplate(stringify(label))}:${value}${at < first ? "," : ""}`;
-      const { fallback } = form.rules;
+      const { fallback, validate } = form.rules;
+      if (validate) statements += `${name} = ${source.constant(validate)}(${name});`;
       if (fallback) statements += `if (${name} === undefined) ${name} = ${source.constant(fallback)}();`;
       statements += isOptional
         ? `if (${name} === undefined) ${name} = ""; else { ${check} ${name} = \`${text}\`; }`

@@ -6,6 +6,7 @@ import type { Rules } from "./zod-rules.ts";
 
 /** A quarter of the host's limit in bytes, which holds for any characters. */
 const SHAPE_CHARACTERS_MAX = 16 * 1024;
+const SHAPE_STEPS_MAX = 1024;
 const SAFE_MAX = BigInt(Number.MAX_SAFE_INTEGER);
 const INT64_MAX = 2n ** 63n - 1n;
 const LENGTH_MAX = 2 ** 32 - 1;
@@ -42,17 +43,20 @@ function choice(values: unknown[]): string[] {
 /** The first required field has no comma. The fields before it end with one, and those after it start with one. */
 function object(fields: FormField[]): string[] {
   const first = fields.findIndex(({ isOptional }) => !isOptional);
-  const each = ({ name, form, isOptional }: FormField, at: number) => {
+  const all = ["text {"];
+  for (const [at, { name, form, isOptional }] of fields.entries()) {
     const label = `${at > first ? "," : ""}${JSON.stringify(name)}:`;
     const value = [...steps(form), ...(at < first ? ["text ,"] : [])];
-    return [...(isOptional ? [`skip 1 ${label}`, `skip ${value.length} `] : [`text ${label}`]), ...value];
-  };
-  return first < 0 ? [UNSUPPORTED] : ["text {", ...fields.flatMap(each), "text }"];
+    all.push(...(isOptional ? [`skip 1 ${label}`, `skip ${value.length} `] : [`text ${label}`]), ...value);
+    // Stops early, because nested types can have exponentially many fields.
+    if (first < 0 || value.includes(UNSUPPORTED) || all.length > SHAPE_STEPS_MAX) return [UNSUPPORTED];
+  }
+  return [...all, "text }"];
 }
 
 function steps(form: Form): string[] {
   const { rules } = form;
-  if (rules.passes) return [UNSUPPORTED];
+  if (rules.passes ?? rules.validate) return [UNSUPPORTED];
   switch (form.kind) {
     case "boolean":
       return choice([false, true]);

@@ -84,7 +84,10 @@ function needsValidation(schema: Schema): boolean {
 /** Returns undefined if only the schema's library can validate it. */
 export function rulesOf(schema: Schema): Rules | undefined {
   if (schema instanceof BuiltIn || !needsValidation(schema)) return NO_RULES;
-  return isStandard(schema) ? zodRules(schema) : fieldRules(schema, rulesOf);
+  if (isStandard(schema)) return zodRules(schema);
+  // A plain object validates each field on its own, so one that needs its library does not slow the others.
+  const delegated = (field: Schema) => (rewrites(field, true) ? undefined : { validate: validator(field) });
+  return fieldRules(schema, (field) => rulesOf(field) ?? delegated(field));
 }
 
 /** Whether validation applies defaults or normalizes values. Only zod can be inspected; others give `otherwise`. */

@@ -13,6 +13,8 @@ export interface Rules {
   below?: number | bigint;
   /** Runs zod on a scalar with other checks, such as a pattern. True if it accepts the value, and keeps it. */
   passes?: (value: unknown) => boolean;
+  /** Replaces a field, even an absent one, with its validated value. Such a field has no other rules. */
+  validate?: (value: unknown) => unknown;
   /** Returns the value of an absent field. */
   fallback?: () => unknown;
   fields?: Map<string, Rules>;
@@ -43,10 +45,13 @@ interface Definition extends Check {
   shape: Record<string, StandardSchema>;
 }
 
-type ZodSchema = StandardSchema & { _zod: { def: Definition }; meta?: () => object | undefined };
+type ZodSchema = StandardSchema & { _zod: { def: Definition; values?: Set<unknown> }; meta?: () => object | undefined };
 
-/** Other metadata could replace the structure in the JSON Schema, which would then differ from zod's. */
-const ANNOTATIONS = ["id", "title", "description", "examples", "deprecated"];
+/** Metadata with these keys replaces the structure in the JSON Schema, which would then differ from zod's. */
+const STRUCTURE = [
+  "$ref $defs x-native x-nested type const enum anyOf oneOf allOf",
+  "items prefixItems minItems properties required additionalProperties patternProperties",
+].flatMap((keys) => keys.split(" "));
 const FORMATS: Partial<Record<string, Rules>> = {
   safeint: {},
   int32: { min: -(2 ** 31), max: 2 ** 31 - 1 },
@@ -57,9 +62,9 @@ const FORMATS: Partial<Record<string, Rules>> = {
 
 function limitsOf({ check, format = "", minimum, maximum, length, value, inclusive }: Check): Rules | undefined {
   if (check === "number_format" || check === "bigint_format") return FORMATS[format];
-  if (minimum !== undefined && check === "min_length") return { min: minimum };
-  if (maximum !== undefined && check === "max_length") return { max: maximum };
-  if (length !== undefined && check === "length_equals") return { min: length, max: length };
+  if (typeof minimum === "number" && check === "min_length") return { min: minimum };
+  if (typeof maximum === "number" && check === "max_length") return { max: maximum };
+  if (typeof length === "number" && check === "length_equals") return { min: length, max: length };
   if (typeof value !== "number" && typeof value !== "bigint") return undefined;
   if (check === "greater_than") return inclusive ? { min: value } : { above: value };
   if (check === "less_than") return inclusive ? { max: value } : { below: value };
@@ -89,7 +94,6 @@ export function fieldRules<S>(
   const fields = new Map<string, Rules>();
   for (const [name, schema] of Object.entries(schemas)) {
     const rules = rulesOf(schema);
-    // Continuing would take exponential time for mutually recursive types.
     if (!rules) return undefined;
     fields.set(name, rules);
   }
@@ -101,22 +105,46 @@ function keeps(schema: StandardSchema, value: unknown): boolean {
   return "value" in result && !result.issues && result.value === value;
 }
 
-function hasFallback({ fallback, fields = new Map<string, Rules>(), items }: Rules): boolean {
-  return fallback !== undefined || [...fields.values(), ...(items ? [items] : [])].some(hasFallback);
+function hasFallback(rules: Rules): boolean {
+  const all = new Set([rules]);
+  for (const { fallback, fields = [], items } of all) {
+    if (fallback) return true;
+    for (const [, field] of fields) all.add(field);
+    if (items) all.add(items);
+  }
+  return false;
+}
+
+/** Whether a default can be computed twice, as it is if generated code declines. The time is constant within a call. */
+function isRepeatable(def: Definition): boolean {
+  function comparable(this: Record<string, unknown>, key: string, json: unknown): unknown {
+    return this[key] instanceof Date ? "" : typeof json === "bigint" ? String(json) : json;
+  }
+  return JSON.stringify(def.defaultValue, comparable) === JSON.stringify(def.defaultValue, comparable);
 }
 
 function hasOwnStructure(schema: ZodSchema, type: string): boolean {
   const known: Record<string, unknown> = type === "string" ? NATIVES.decimal : type === "custom" ? NATIVES.bytes : {};
   const metadata = Object.entries(schema.meta?.() ?? {});
-  return metadata.every(([key, value]) => ANNOTATIONS.includes(key) || known[key] === value);
+  return metadata.every(([key, value]) => !STRUCTURE.includes(key) || known[key] === value);
 }
 
+const extracted = new WeakMap<StandardSchema, Rules | undefined>();
+
 /** Returns undefined for another library's schema, and for any type or check that is not known to be simple. */
-export function zodRules(schema: StandardSchema, outer: unknown[] = []): Rules | undefined {
-  if (schema["~standard"].vendor !== "zod" || outer.includes(schema)) return undefined;
+export function zodRules(schema: StandardSchema): Rules | undefined {
+  if (!extracted.has(schema)) {
+    // A recursive type finds this entry.
+    extracted.set(schema, undefined);
+    extracted.set(schema, extract(schema));
+  }
+  return extracted.get(schema);
+}
+
+function extract(schema: StandardSchema): Rules | undefined {
+  if (schema["~standard"].vendor !== "zod") return undefined;
   const { def } = (schema as ZodSchema)._zod;
   if (def.coerce || def.catchall || !hasOwnStructure(schema as ZodSchema, def.type)) return undefined;
-  const nested = (inner: StandardSchema) => zodRules(inner, [...outer, schema]);
   // A format, such as z.int() or z.email(), is its own first check.
   const checks = [...(def.check ? [def] : []), ...(def.checks ?? []).map(({ _zod }) => _zod.def)];
   const isBytes = def.type === "custom" && "x-native" in ((schema as ZodSchema).meta?.() ?? {});
@@ -125,17 +153,19 @@ export function zodRules(schema: StandardSchema, outer: unknown[] = []): Rules |
     return (isBounded ? bounds(checks) : undefined) ?? { passes: (value) => keeps(schema, value) };
   }
   if (def.type === "array") {
-    const [items, rules] = [nested(def.element), bounds(checks)];
+    const [items, rules] = [zodRules(def.element), bounds(checks)];
     return items && rules && { ...rules, items };
   }
   if (checks.length) return undefined;
-  if (["boolean", "enum", "literal", "null"].includes(def.type)) return {};
-  if (def.type === "object") return fieldRules(def.shape, nested);
+  if (["boolean", "null"].includes(def.type)) return {};
+  // The JSON Schema of an empty enum has no list of values.
+  if (["enum", "literal"].includes(def.type)) return (schema as ZodSchema)._zod.values?.size ? {} : undefined;
+  if (def.type === "object") return fieldRules(def.shape, zodRules);
   if (!["default", "nullable", "optional"].includes(def.type)) return undefined;
-  const inner = nested(def.innerType);
+  const inner = zodRules(def.innerType);
   // zod applies no defaults within a default, and its versions differ in what a wrapper does to one.
   if (!inner || inner.fallback || (def.type === "default" && hasFallback(inner))) return undefined;
-  if (def.type === "default") return { ...inner, fallback: () => def.defaultValue };
+  if (def.type === "default") return isRepeatable(def) ? { ...inner, fallback: () => def.defaultValue } : undefined;
   // `exactOptional` has the same type, but rejects undefined.
   return "issues" in schema["~standard"].validate(def.type === "nullable" ? null : undefined) ? undefined : inner;
 }

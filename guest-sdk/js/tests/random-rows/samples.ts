@@ -44,6 +44,8 @@ const TEXTS = [
   z.string().min(1).default(""),
   z.string().max(3).trim().default(" d "),
   z.string().regex(/^a/),
+  z.string().max(2).meta({ example: "a" }),
+  z.enum([]),
   z.enum(["a", "Z"]).default("Z"),
   z.coerce.string(),
   z.email(),
