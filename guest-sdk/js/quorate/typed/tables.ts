@@ -108,13 +108,21 @@ function checkedRows(
   return { key, row, shape, decode: (json) => revive(JSON.parse(json)) as ReturnType<CheckedRows["decode"]> };
 }
 
+/** A store key in which only the last four bytes depend on the row's key, which spares encoding it. */
+function smallKeyOf(tag: Binary) {
+  const bytes = toBytes(ROUTES + EMPTY_ROUTE + tag + SMALL_INTEGER + u32(0));
+  return { bytes, end: new DataView(bytes.buffer, bytes.length - Uint32Array.BYTES_PER_ELEMENT) };
+}
+
 export function compileTable(name: string, table: Table, codecs: Codecs) {
   const keyJson = codecs.stored(table.key).json;
   const keys = new KeyCodec(keyJson, codecs);
   if (rewrites(table.key, false)) throw new Error(KEY_CHANGED);
   const [subject, tag] = [`table ${name}`, ROW + text(name)];
   const [validateKey, row] = [codecs.keyValidator(table.key, keyJson), codecs.stored(table.row)];
-  return { name, subject, tag, keyJson, keys, validateKey, row, checked: checkedRows(table, keys, row.json, codecs) };
+  const smallKey = keys.isInteger ? smallKeyOf(tag) : undefined;
+  const checked = checkedRows(table, keys, row.json, codecs);
+  return { name, subject, tag, keyJson, keys, smallKey, validateKey, row, checked };
 }
 
 export type CompiledTable = ReturnType<typeof compileTable>;
@@ -122,8 +130,6 @@ export type CompiledTable = ReturnType<typeof compileTable>;
 export class TableAccess implements TableWriter<unknown, unknown>, Rows<Pair> {
   private readonly store;
   private readonly text;
-  /** A store key in which only the last four bytes depend on the row's key, which spares encoding it. */
-  private readonly smallKey;
 
   constructor(
     private readonly table: CompiledTable,
@@ -133,9 +139,6 @@ export class TableAccess implements TableWriter<unknown, unknown>, Rows<Pair> {
   ) {
     this.store = new Store(store);
     this.text = text;
-    if (!table.keys.isInteger) return;
-    const bytes = toBytes(ROUTES + EMPTY_ROUTE + table.tag + SMALL_INTEGER + u32(0));
-    this.smallKey = { bytes, end: new DataView(bytes.buffer, bytes.length - Uint32Array.BYTES_PER_ELEMENT) };
   }
 
   get(key: unknown): unknown {
@@ -230,7 +233,8 @@ export class TableAccess implements TableWriter<unknown, unknown>, Rows<Pair> {
 
   /** The next call may overwrite the result, so use it before any of the plugin's code runs. */
   private storeKey(key: unknown): Uint8Array {
-    const { scope, table, smallKey } = this;
+    const { scope, table } = this;
+    const { smallKey } = table;
     if (smallKey && typeof key === "number" && key >>> 0 === key && scope.route === EMPTY_ROUTE) {
       smallKey.end.setUint32(0, key);
       return smallKey.bytes;
