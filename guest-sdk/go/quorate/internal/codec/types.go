@@ -40,6 +40,8 @@ type Type struct {
 	fields []field
 	// isDerived marks a result of AsTuple, whose source has another form.
 	isDerived bool
+	// isIncomplete marks a type whose parts are still being analyzed.
+	isIncomplete bool
 	// hasOddName marks a record in which a field's name needs escapes.
 	hasOddName bool
 	// isUnreadable marks a type that the direct reader does not try.
@@ -50,11 +52,11 @@ type Type struct {
 
 type field struct {
 	*Type
-	name                                  string
-	label                                 string // "name":
-	index                                 []int
-	tag                                   reflect.StructTag
-	optional, omitEmpty, routing, asTuple bool
+	name                         string
+	label                        string // "name":
+	index                        []int
+	tag                          reflect.StructTag
+	optional, omitEmpty, routing bool
 }
 
 // of returns the field of a struct.
@@ -108,7 +110,7 @@ func (t *Type) AsTuple() *Type {
 	if t.kind != recordKind {
 		return t
 	}
-	return &Type{kind: tupleKind, source: t.source, fields: t.fields, isDerived: true}
+	return &Type{kind: tupleKind, source: t.source, fields: t.fields, isDerived: true, isUnreadable: true}
 }
 
 // RoutingKey returns the JSON name of the field that is tagged as the routing key, or "".
@@ -138,9 +140,8 @@ func (t *Type) RouteOf(pointer any) string {
 // An analysis adds a type and its parts to the cache. They may refer to each other, so each is added before it is complete.
 type analysis struct {
 	// path leads to the current field, as in main.order, Lines, Price.
-	path []string
-	// withTuples has the structs with a field that has the option tuple.
-	withTuples []*Type
+	path                     []string
+	hasCycle, hasTupleOption bool
 }
 
 func analyze(source reflect.Type) (t *Type) {
@@ -151,13 +152,10 @@ func analyze(source reflect.Type) (t *Type) {
 	}()
 	a := analysis{path: append(make([]string, 0, 4), source.String())}
 	root := a.of(source)
-	// AsTuple needs a complete type.
-	for _, record := range a.withTuples {
-		for i := range record.fields {
-			if f := &record.fields[i]; f.asTuple {
-				f.Type = f.AsTuple()
-			}
-		}
+	// In a cycle, the option tuple takes the fields that are known so far, and stored rows have that form. It depends on
+	// where the analysis began, so no other analysis may reuse these types.
+	if a.hasCycle && a.hasTupleOption {
+		clear(cache)
 	}
 	return root
 }
@@ -167,14 +165,15 @@ func (a *analysis) fail(problem string) { panic(strings.Join(a.path, ".") + ": "
 func (a *analysis) of(source reflect.Type) *Type {
 	address := addressOf(source)
 	if t := cache[address]; t != nil {
+		a.hasCycle = a.hasCycle || t.isIncomplete
 		return t
 	}
-	t := &Type{source: source, scalar: scalarOf(source)}
+	t := &Type{source: source, scalar: scalarOf(source), isIncomplete: true}
 	cache[address] = t
 	if t.scalar.form == noForm {
 		a.addParts(t, source)
 	}
-	t.isUnreadable = !t.isReadable()
+	t.isIncomplete, t.isUnreadable = false, !t.isReadable()
 	return t
 }
 
@@ -242,9 +241,6 @@ func (a *analysis) addField(t *Type, f field, options string) {
 	if t.hasField(f.name) {
 		a.fail(fmt.Sprintf("another field is also named %q", f.name))
 	}
-	if f.asTuple {
-		a.withTuples = append(a.withTuples, t)
-	}
 	if !f.optional {
 		t.required |= 1 << len(t.fields)
 	}
@@ -262,7 +258,7 @@ func (a *analysis) apply(f *field, option string) {
 	case "required":
 		f.optional = false
 	case "tuple":
-		f.asTuple = true
+		f.Type, a.hasTupleOption = f.AsTuple(), a.hasTupleOption || f.kind == recordKind
 	default:
 		a.fail(fmt.Sprintf("unsupported tag option %q; use omitempty, omitzero, required or routingKey", option))
 	}

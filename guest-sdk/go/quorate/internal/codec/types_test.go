@@ -1,0 +1,34 @@
+package codec
+
+import (
+	"reflect"
+	"testing"
+)
+
+type branch struct {
+	X    int
+	Next []link
+	Y    int
+}
+
+type link struct {
+	To branch `json:"to,tuple"`
+}
+
+func checkStored[T any](t *testing.T, value T, text string) {
+	t.Helper()
+	if got := string(Marshal(value, "row", "test")); got != text {
+		t.Errorf("wrote %s, want %s", got, text)
+	}
+	if got, err := Unmarshal[T]([]byte(text)); err != nil || !reflect.DeepEqual(got, value) {
+		t.Errorf("read %s as %+v (%v), want %+v", text, got, err, value)
+	}
+}
+
+// The texts are those of 0.4.0. The form of a type must not depend on the types that were used before it.
+func TestTuplesInRecursiveTypesKeepTheirStoredForm(t *testing.T) {
+	for range 2 {
+		checkStored(t, branch{1, []link{{branch{X: 3}}}, 2}, `{"X":1,"Next":[{"to":[3]}],"Y":2}`)
+		checkStored(t, link{branch{1, []link{}, 2}}, `{"to":[1,[],2]}`)
+	}
+}
