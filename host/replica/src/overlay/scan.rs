@@ -7,7 +7,11 @@ use super::{
 };
 use crate::ports::{HostFault, KeyRange, ScanRange, StoreView};
 use bytes::Bytes;
-use std::{collections::VecDeque, iter::Peekable, ops::Bound};
+use std::{
+    collections::VecDeque,
+    iter::{self, Peekable},
+    ops::Bound,
+};
 
 /// The maximum number of pairs read from the view in one page.
 const PAGE_PAIRS_MAX: usize = 1024;
@@ -29,6 +33,7 @@ pub(super) fn scan(
     let mut bytes = 0_u64;
     let mut rest = range.keys.clone();
     let has_command_changes = !command.is_empty();
+    let has_changes = has_command_changes || !entry.is_empty();
     // Each iteration scans one subrange between known empty ranges.
     loop {
         empty_cache.skip_empty(&mut rest, range.reverse);
@@ -59,13 +64,19 @@ pub(super) fn scan(
             if pairs.is_empty() || merge.skipped >= EMPTY_KEYS_MIN {
                 empty_cache.add(gap, has_command_changes);
             }
-            let Some((key, value)) = found else { return Ok(pairs) };
-            bytes = bytes.saturating_add(super::length(&key)).saturating_add(super::length(&value));
-            if bytes > range.bytes_max && !pairs.is_empty() {
-                return Ok(pairs);
+            let Some(found) = found else { return Ok(pairs) };
+            // Without changes, as in a query, the rest of the fetched page needs no merging.
+            let unmerged = iter::from_fn(|| merge.base.page.pop_front_if(|_| !has_changes));
+            for (key, value) in iter::once(found).chain(unmerged).take(range.limit - pairs.len()) {
+                bytes = bytes.saturating_add(super::length(&key)).saturating_add(super::length(&value));
+                if bytes > range.bytes_max && !pairs.is_empty() {
+                    return Ok(pairs);
+                }
+                pairs.push((key, value));
             }
-            rest = empty_ranges::after(&key, &rest, range.reverse);
-            pairs.push((key, value));
+            if let Some((last, _)) = pairs.last() {
+                rest = empty_ranges::after(last, &rest, range.reverse);
+            }
             if empty_cache.skip_empty(&mut rest, range.reverse) {
                 break;
             }
