@@ -1,7 +1,10 @@
 //! An in-memory key-value store for store machines, which can simulate crashes.
 
-use crate::ports::{
-    AppliedPoint, HostFault, ScanRange, StateLoader, StateSize, StateStore, StoreChanges, StoreView,
+use crate::{
+    ports::{
+        AppliedPoint, HostFault, ScanRange, StateLoader, StateSize, StateStore, StoreChanges, StoreView,
+    },
+    tables::RowChange,
 };
 use bytes::Bytes;
 use std::{
@@ -91,7 +94,8 @@ impl StateStore for MemoryStore {
             }
         }
         let table_rows = Arc::make_mut(&mut current.table_rows);
-        for (key, value) in changes.rows.iter() {
+        for (key, RowChange { value, is_new }) in changes.rows.changes() {
+            assert!(!is_new || !table_rows.contains_key(key), "the row {key:?} is not new");
             match value {
                 Some(value) => drop(table_rows.insert(key.clone(), value.clone())),
                 None => drop(table_rows.remove(key)),

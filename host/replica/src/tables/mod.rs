@@ -13,6 +13,7 @@
 //! instead. Their rows are then pairs of its store, with [another prefix](crate::HOST_KEY_PREFIX) in place of the zero
 //! bytes, and the applied point has a summary of them. The rules are the same in both places.
 
+mod changed_rows;
 mod events;
 mod idempotency;
 mod import;
@@ -24,6 +25,7 @@ mod slices;
 mod summary;
 mod writer;
 
+pub use changed_rows::{RowChange, TableRows};
 pub use events::{CONSUMERS_MAX, ConsumerStatus, EventStream, RetainedEvent, StreamError};
 pub(crate) use events::{EntryId, OpenPage};
 pub use idempotency::IdempotencyKeys;
@@ -49,7 +51,6 @@ use crate::{
 };
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message;
-use std::collections::BTreeMap;
 
 const PREFIX: [u8; 8] = [0; 8];
 /// The maximum size of imported tables in memory. It exceeds the sum of the highest limits for events and
@@ -70,10 +71,6 @@ pub struct Tables {
     /// The parts of an incoming slice that have arrived.
     pub incoming: SliceData,
 }
-
-/// The rows that one entry sets, or removes (`None`).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TableRows(BTreeMap<Bytes, Option<Bytes>>);
 
 /// The kinds of row other than those of sessions, in the order in which they must be loaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -145,47 +142,6 @@ impl RowKind {
 
 fn damaged(cause: impl std::fmt::Display) -> HostFault {
     HostFault::from_message(format!("a group's sessions, events or idempotency keys are damaged: {cause}"))
-}
-
-impl FromIterator<(Bytes, Option<Bytes>)> for TableRows {
-    fn from_iter<Rows: IntoIterator<Item = (Bytes, Option<Bytes>)>>(rows: Rows) -> Self {
-        Self(rows.into_iter().collect())
-    }
-}
-
-impl TableRows {
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Iterates over the changed rows in key order. A removed row has the value `None`.
-    pub fn iter(&self) -> impl Iterator<Item = (&Bytes, Option<&Bytes>)> {
-        self.0.iter().map(|(key, value)| (key, value.as_ref()))
-    }
-
-    /// Whether the row holds the outcome or the events of a call.
-    pub(crate) fn is_output(key: &[u8]) -> bool {
-        match RowKind::split(key) {
-            Some((kind, _)) => {
-                matches!(kind, RowKind::EventPage | RowKind::IdempotencyKey | RowKind::RoutedKey)
-            }
-            None => Self::is_reply(key),
-        }
-    }
-
-    /// Whether the row holds data of a slice.
-    pub(crate) fn is_slice(key: &[u8]) -> bool {
-        matches!(RowKind::split(key), Some((RowKind::OutgoingPart | RowKind::IncomingPart, _)))
-    }
-
-    fn set(&mut self, (key, value): (Bytes, Bytes)) {
-        self.0.insert(key, Some(value));
-    }
-
-    fn remove(&mut self, key: Bytes) {
-        self.0.insert(key, None);
-    }
 }
 
 impl From<Sessions> for Tables {

@@ -2,12 +2,13 @@
 //!
 //! A key that many log entries set is written only once, and so is the applied point (the last applied index
 //! and its metadata). The whole buffer goes into one atomic write, so the database never contains only part
-//! of an entry's changes.
+//! of an entry's changes. A new row of the host's tables that is removed again, as a message usually is, is not written
+//! at all.
 
 use super::pair_buffer::{Pair, PairBuffer};
 use bytes::Bytes;
-use quorate_replica::ports::StoreChanges;
-use std::collections::BTreeMap;
+use quorate_replica::{ports::StoreChanges, tables::RowChange};
+use std::collections::{BTreeMap, btree_map::Entry};
 
 /// The buffer limit per group. A commit that would exceed it is written immediately, together with the
 /// buffer.
@@ -18,7 +19,8 @@ pub(super) struct CommitBuffer {
     /// Whether new commits are buffered rather than written directly.
     pub(super) is_enabled: bool,
     keys: PairBuffer,
-    sessions: BTreeMap<Bytes, Option<Bytes>>,
+    /// A row is new if the database does not have it.
+    sessions: BTreeMap<Bytes, RowChange>,
     sessions_bytes: usize,
     /// The encoded applied point (log index and metadata) of the last buffered commit, or `None` if the
     /// buffer is empty.
@@ -52,13 +54,28 @@ impl CommitBuffer {
     /// Buffers a commit. The caller must first check that the buffer [accepts](Self::accepts) it.
     pub(super) fn add(&mut self, changes: &StoreChanges, point: Vec<u8>) {
         changed_keys(changes).for_each(|pair| self.keys.set(pair));
-        for (row, value) in changes.rows.iter() {
-            self.sessions_bytes += PairBuffer::estimated_bytes(pair((row, value)));
-            if let Some(replaced) = self.sessions.insert(row.clone(), value.cloned()) {
-                self.sessions_bytes -= PairBuffer::estimated_bytes((row, replaced.as_deref()));
+        changes.rows.changes().for_each(|(row, change)| self.change_row(row, change));
+        self.point = Some(point);
+    }
+
+    fn change_row(&mut self, row: &Bytes, change: &RowChange) {
+        let bytes = |change: &RowChange| PairBuffer::estimated_bytes((row, change.value.as_deref()));
+        self.sessions_bytes += bytes(change);
+        match self.sessions.entry(row.clone()) {
+            Entry::Vacant(entry) => _ = entry.insert(change.clone()),
+            Entry::Occupied(entry) if entry.get().is_new && change.value.is_none() => {
+                self.sessions_bytes -= bytes(change) + bytes(&entry.remove());
+            }
+            Entry::Occupied(mut entry) => {
+                self.sessions_bytes -= bytes(entry.get());
+                entry.get_mut().value.clone_from(&change.value);
             }
         }
-        self.point = Some(point);
+    }
+
+    /// Records that a write of the buffer has failed, after which the database may or may not have its rows.
+    pub(super) fn mark_rows_stored(&mut self) {
+        self.sessions.values_mut().for_each(|change| change.is_new = false);
     }
 
     pub(super) fn keys(&self) -> &PairBuffer {
@@ -66,7 +83,7 @@ impl CommitBuffer {
     }
 
     pub(super) fn sessions(&self) -> impl Iterator<Item = Pair<'_>> {
-        self.sessions.iter().map(|(row, value)| pair((row, value.as_ref())))
+        self.sessions.iter().map(|(row, change)| pair((row, change.value.as_ref())))
     }
 
     /// Returns the encoded applied point (log index and metadata) of the last buffered commit, if any.

@@ -110,11 +110,12 @@ impl<R: Row> RowMap<R> {
     /// Adds or replaces a row. `changes` is `None` if the row needs no write.
     pub(super) fn insert(&mut self, row: R, changes: Option<&mut TableRows>) {
         let key = row.row_key();
+        let old = self.map.get(&key).map(|replaced| size(&key, replaced));
         if let Some(changes) = changes {
-            changes.set((key.clone(), row.encode_to_vec().into()));
+            let write = if old.is_some() { TableRows::set } else { TableRows::add };
+            write(changes, (key.clone(), row.encode_to_vec().into()));
         }
-        let old = self.map.get(&key).map_or(0, |replaced| size(&key, replaced));
-        self.resize(tenant_of(row.group()).map(str::to_owned), old, size(&key, &row));
+        self.resize(tenant_of(row.group()).map(str::to_owned), old.unwrap_or(0), size(&key, &row));
         self.map.insert_mut(key, row);
     }
 

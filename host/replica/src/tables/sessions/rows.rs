@@ -122,22 +122,22 @@ impl TableRows {
     }
 
     pub(super) fn put_session(&mut self, id: SessionId, session: &Session) {
-        self.0.insert(session_key(id).freeze(), Some(session_value(session)));
+        self.set((session_key(id).freeze(), session_value(session)));
     }
 
     pub(super) fn remove_session(&mut self, id: SessionId, session: &Session) {
-        self.0.insert(session_key(id).freeze(), None);
+        self.remove(session_key(id).freeze());
         for sequence in session.replies.keys() {
             self.remove_reply(id, *sequence);
         }
     }
 
     pub(super) fn put_reply(&mut self, id: SessionId, sequence: u64, cached: &CachedReply) {
-        self.0.insert(reply_key(id, sequence), Some(cached.encode()));
+        self.set((reply_key(id, sequence), cached.encode()));
     }
 
     pub(super) fn remove_reply(&mut self, id: SessionId, sequence: u64) {
-        self.0.insert(reply_key(id, sequence), None);
+        self.remove(reply_key(id, sequence));
     }
 }
 

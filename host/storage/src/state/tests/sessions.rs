@@ -1,11 +1,13 @@
 //! Tests of the session rows that are stored together with the state machine's keys.
 
 use super::*;
+use crate::{state::commit_buffer::BUFFERED_BYTES_MAX, testing::TestRng};
 use quorate_replica::{
     ports::AppliedPoint,
     tables::{TableRows, Tables},
 };
 use quorate_types::ReplicaId;
+use std::collections::BTreeMap;
 
 /// Returns a session row in the replica's encoding, with term 2 and the given timeout.
 fn row(number: u8, timeout: u8) -> (Bytes, Bytes) {
@@ -95,4 +97,44 @@ fn corrupt_session_row_is_reported_as_an_error() {
     state.commit(changes(&[invalid_row], &[]), &point(2)).unwrap();
     let error = state.applied().unwrap_err().to_string();
     assert!(error.contains("sessions"), "{error}");
+}
+
+#[test]
+fn buffering_does_not_change_the_stored_rows() {
+    let disk = Disk::new();
+    let (state, mut model, mut random) = (state(&disk), BTreeMap::new(), TestRng(3));
+    for index in 2..2_000 {
+        let mut below = |count| u8::try_from(random.below(count)).unwrap();
+        let changed = row(below(3), 1 + below(100));
+        let (mut entry, removed) = (changes(&[], &[]), [changed.clone()]);
+        if below(2) == 0 {
+            model.remove(&changed.0);
+            entry = changes(&[], &removed);
+        } else if model.insert(changed.0.clone(), changed.1.clone()).is_some() {
+            entry = changes(&[changed], &[]);
+        } else {
+            entry.rows.add(changed);
+        }
+        let expected = point_with_sessions(index, &Vec::from_iter(model.clone()));
+        state.commit(entry, &expected).unwrap();
+        match below(20) {
+            0 => state.stop_buffering().unwrap(),
+            1 => assert_eq!(state.applied().unwrap(), Some(expected)),
+            _ => state.start_buffering(),
+        }
+    }
+}
+
+#[test]
+fn short_lived_rows_never_fill_the_buffer() {
+    let disk = Disk::new();
+    let state = state(&disk);
+    state.start_buffering();
+    for number in 0..2 * BUFFERED_BYTES_MAX / 1_000 {
+        let (mut added, row) = (changes(&[], &[]), (key(format!("{number:1000}")), key("")));
+        added.rows.add(row.clone());
+        state.commit(added, &point(2)).unwrap();
+        state.commit(changes(&[], &[row]), &point(2)).unwrap();
+    }
+    assert_eq!(state.flush().unwrap(), None);
 }
