@@ -66,7 +66,8 @@ pub use range::KeySample;
 pub use read_set::ReadInterval;
 pub use replica::{
     BackgroundCheckpoint, ChangedKeys, CheckpointResult, EntryResult, FIRST_UPGRADE_TIMER,
-    PreparedCheckpoint, REPEATED_UPGRADE_TIMER, Replica, ReplicaStart, StateSync, fire_upgrade_timer,
+    PreparedCheckpoint, REPEATED_UPGRADE_TIMER, Replica, ReplicaStart, StateSync, UsedInstance,
+    fire_upgrade_timer,
 };
 
 #[cfg(any(test, fuzzing))]

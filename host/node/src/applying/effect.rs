@@ -5,7 +5,7 @@ use super::{AppliedEntry, BlockedOn, Wake, answers::Answer};
 use crate::LeaderTerm;
 use quorate_consensus::{GroupInput, RequestId};
 use quorate_replica::{
-    BackgroundCheckpoint, Observer, ReadPoint, Replica, ReplicaFault, StateSync, StoreSnapshot,
+    BackgroundCheckpoint, Observer, ReadPoint, Replica, ReplicaFault, StateSync, StoreSnapshot, UsedInstance,
     ports::{CallFailure, LifecycleEvent, SnapshotInfo, StateSize},
 };
 use quorate_types::{Attestation, CodeId, NodeId, PluginDigest, SettingsEdit};
@@ -26,6 +26,8 @@ pub enum ApplyEffect<W> {
     LeadersSeen(Vec<LeaderTerm>),
     /// An entry was applied: deliver the plugin's output, and answer the waiting requests.
     Applied(AppliedEntry),
+    /// Drop the instance that has executed an entry. This follows the answers, because rewinding it would delay them.
+    DropInstance(UsedInstance),
     /// A snapshot was installed in place of log entries, so this replica never sees those entries' events.
     /// Watchers must be notified.
     EventsSkipped,

@@ -199,10 +199,28 @@ impl<W> Applier<W> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_replica::{in_memory::InMemoryReplica, ports::GroupLimits};
+    use quorate_replica::{
+        Command, CommittedEntry, EntryBody, in_memory::InMemoryReplica, ports::GroupLimits,
+    };
     use quorate_replica_testing::NativePlugin;
     use quorate_types::{MachineKind, PluginDigest};
     use std::{sync::Arc, time::Duration};
+
+    #[test]
+    fn each_entry_is_answered_before_its_instance_is_dropped() {
+        let plugin = Arc::new(NativePlugin::new(MachineKind::Store));
+        let opened = InMemoryReplica::open(plugin, PluginDigest::of(b"a plugin"), GroupLimits::default());
+        let location = ReplicaLocation { group: GroupId(7), replica: ReplicaId(1), node: NodeId(1) };
+        let replica = opened.expect("the replica opens").replica;
+        let (index, term) = (replica.applied().index + 1, replica.applied().term);
+        let mut applier: Applier<()> =
+            Applier::new(location, ApplyPolicy::default(), replica, Arc::default());
+        let entry = CommittedEntry { index, term, body: EntryBody::commands(1, [Command::new("add a 1")]) };
+        applier.handle(Now::default(), ApplyInput::Entries(vec![(entry, Vec::new())]), &mut Vec::new());
+        let mut effects = Vec::new();
+        applier.advance(Now::default(), &mut effects);
+        assert!(matches!(effects[..], [.., ApplyEffect::Applied(_), ApplyEffect::DropInstance(_)]));
+    }
 
     #[test]
     fn divergence_in_a_query_instance_discards_the_whole_replica() {

@@ -10,7 +10,7 @@ use super::{
 use crate::{RoleChange, planted::planted};
 use quorate_consensus::{CommittedEntry, EntryBody, GroupInput, LogPoint, Now, RequestId};
 use quorate_replica::{
-    CheckpointResult, EntryResult,
+    CheckpointResult, EntryResult, UsedInstance,
     ports::{ActivationRecord, LifecycleEvent, StateSize},
 };
 use quorate_types::MachineKind;
@@ -69,8 +69,8 @@ impl<W> RunningReplica<W> {
         let code = self.replica.code();
         let stale_bytes = (planted!(TimerGrowthUncounted) && matches!(entry.body, EntryBody::Timers { .. }))
             .then(|| self.replica.stored_size().plugin_bytes);
-        match self.replica.apply(&entry) {
-            Ok(result) => {
+        match self.replica.apply_keeping_instance(&entry) {
+            Ok((result, instance)) => {
                 if let Some(bytes) = stale_bytes {
                     self.replica.begin_recount()?;
                     self.replica.correct_size(StateSize { index: entry.index, bytes, table_bytes: None });
@@ -81,7 +81,7 @@ impl<W> RunningReplica<W> {
                 // flushing its state to disk.
                 let affects_policy = result.configuration.is_some()
                     || matches!(&entry.body, EntryBody::Order { order, .. } if order.slice_part().is_some());
-                self.on_applied(AppliedEntry { entry, requests, result }, effects);
+                self.on_applied(AppliedEntry { entry, requests, result }, instance, effects);
                 if affects_policy {
                     self.snapshots.apply_policy(&mut self.replica, self.lifecycle.is_leader(), effects)?;
                 }
@@ -121,7 +121,12 @@ impl<W> RunningReplica<W> {
     }
 
     /// Emits the effects of an applied entry: answers, callbacks, notices and digest reports.
-    fn on_applied(&mut self, applied: AppliedEntry, effects: &mut Effects<W>) {
+    fn on_applied(
+        &mut self,
+        applied: AppliedEntry,
+        instance: Option<UsedInstance>,
+        effects: &mut Effects<W>,
+    ) {
         let EntryResult { index, checkpoint, activation, configuration, .. } = &applied.result;
         let (index, checkpoint, activation) = (*index, checkpoint.clone(), activation.clone());
         let configuration = configuration.clone();
@@ -130,6 +135,7 @@ impl<W> RunningReplica<W> {
         }
         let is_digest_request = matches!(applied.entry.body, EntryBody::ComputeDigest { .. });
         effects.extend([ApplyEffect::PublishStatus, ApplyEffect::Applied(applied)]);
+        effects.extend(instance.map(ApplyEffect::DropInstance));
         if let Some(record) = activation {
             self.on_activation(&record, effects);
         }

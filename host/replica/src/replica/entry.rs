@@ -1,6 +1,6 @@
 //! Applies one committed entry to a replica.
 
-use super::{EntryResult, Machine, Replica, store};
+use super::{EntryResult, Machine, Replica, UsedInstance, store};
 use crate::{
     CommittedEntry, ReplicaFault,
     digest::EntryDigest,
@@ -17,23 +17,39 @@ impl Replica {
     /// instance](ReplicaFault::is_out_of_capacity). In that case nothing has changed, and the caller must
     /// retry the same entry later.
     pub fn apply(&mut self, entry: &CommittedEntry) -> Result<EntryResult, ReplicaFault> {
+        self.apply_keeping_instance(entry).map(|(result, _)| result)
+    }
+
+    /// Like [`apply`](Self::apply), but also returns a store machine's instance, so that the caller can answer the
+    /// entry's requests before it pays for dropping it. Drop it before anything else starts an instance.
+    pub fn apply_keeping_instance(
+        &mut self,
+        entry: &CommittedEntry,
+    ) -> Result<(EntryResult, Option<UsedInstance>), ReplicaFault> {
         self.check_running()?;
         let undo_state = self.undo_state();
         // These entries can change the plugin, its limits, a range's bounds or its fence.
         if matches!(entry.body, EntryBody::Order { .. } | EntryBody::Configuration(_)) {
             self.track_all_changed();
         }
-        let result = match self.apply_next(entry) {
+        let mut used = None;
+        let result = match self.apply_next(entry, &mut used) {
             Err(fault) if fault.is_out_of_capacity() => match self.undo(undo_state, entry) {
                 Ok(()) => return Err(fault),
                 Err(fault) => Err(fault),
             },
             result => result,
         };
-        self.stop_on_fault(result).inspect(|result| self.count_memory_entry(entry, result))
+        let result = self.stop_on_fault(result)?;
+        self.count_memory_entry(entry, &result);
+        Ok((result, used))
     }
 
-    fn apply_next(&mut self, entry: &CommittedEntry) -> Result<EntryResult, ReplicaFault> {
+    fn apply_next(
+        &mut self,
+        entry: &CommittedEntry,
+        used: &mut Option<UsedInstance>,
+    ) -> Result<EntryResult, ReplicaFault> {
         let expected = self.applied.index + 1;
         if entry.index != expected {
             return Err(ReplicaFault::Gap { index: entry.index, expected });
@@ -57,10 +73,10 @@ impl Replica {
             }
             EntryBody::Configuration(changed) => {
                 digest.add_configuration(&entry.body.encode());
-                let result = self.execute(entry, point, digest)?;
+                let result = self.execute(entry, point, digest, used)?;
                 Ok(EntryResult { configuration: Some(changed.clone()), ..result })
             }
-            _ => self.execute(entry, point, digest),
+            _ => self.execute(entry, point, digest, used),
         }
     }
 
@@ -102,13 +118,14 @@ impl Replica {
         entry: &CommittedEntry,
         mut point: AppliedPoint,
         mut digest: EntryDigest,
+        used: &mut Option<UsedInstance>,
     ) -> Result<EntryResult, ReplicaFault> {
         let start = &self.start;
         let mut tables = EntryTables::begin(start, &mut point)?;
         point.tables.messages.inbox.expire(self.applied.time_ms, point.time_ms, &mut tables.writer().rows);
         let (commands, mut changes) = match &mut self.machine {
             Machine::Store(empty_ranges) => {
-                store::execute(start, entry, &mut point, &mut tables, empty_ranges)?
+                store::execute(start, entry, &mut point, &mut tables, empty_ranges, used)?
             }
             Machine::Memory(machine) => {
                 let growth = &mut self.growth;

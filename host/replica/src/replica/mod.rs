@@ -20,6 +20,7 @@ mod upgrade_timer;
 pub use background::{BackgroundCheckpoint, PreparedCheckpoint};
 pub use changed_keys::ChangedKeys;
 pub use start::{CheckpointResult, EntryResult, ReplicaStart};
+pub use store::UsedInstance;
 pub use synced_state::StateSync;
 pub use upgrade_timer::{FIRST_UPGRADE_TIMER, REPEATED_UPGRADE_TIMER, fire_upgrade_timer};
 

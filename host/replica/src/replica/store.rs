@@ -21,6 +21,11 @@ use std::{mem, sync::Arc};
 /// The estimated size of an idempotency key or an event, apart from its content.
 const RETAINED_ITEM_BYTES: usize = 256;
 
+/// The instance that has executed an entry. Dropping it takes time, and frees its place in the node's pool.
+pub struct UsedInstance {
+    _instance: ApplyInstance,
+}
+
 /// Opens the state on disk, or creates it from the newest snapshot or as an empty state. Returns the plugin
 /// that the state belongs to, and its applied point.
 pub(super) fn open(start: &ReplicaStart) -> Result<(ReplicaStart, AppliedPoint), ReplicaFault> {
@@ -71,13 +76,14 @@ pub(super) fn load(start: &ReplicaStart, index: u64) -> Result<(ReplicaStart, Ap
 }
 
 /// Executes an entry, and returns the results of its calls and its store changes. `empty_ranges` caches the
-/// key ranges that are known to be empty, and is updated to reflect the entry.
+/// key ranges that are known to be empty, and is updated to reflect the entry. The instance is left in `used`.
 pub(super) fn execute(
     start: &ReplicaStart,
     entry: &CommittedEntry,
     point: &mut AppliedPoint,
     tables: &mut EntryTables,
     empty_ranges: &mut EmptyRangeCache,
+    used: &mut Option<UsedInstance>,
 ) -> Result<(Vec<Call>, StoreChanges), ReplicaFault> {
     let tasks = EntryTasks::new(entry, &point.timers);
     let mut machine = StoreEntry {
@@ -94,6 +100,7 @@ pub(super) fn execute(
     };
     let calls = EntryExecutor::run(start, &tasks, point, tables, &mut machine)?;
     point.full = machine.full;
+    *used = machine.instance.map(|instance| UsedInstance { _instance: instance });
     let Some(overlay) = machine.overlay else { return Ok((calls, StoreChanges::default())) };
     let (changes, updated_ranges) = overlay.into_changes_and_empty_ranges();
     *empty_ranges = updated_ranges;

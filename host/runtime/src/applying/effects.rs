@@ -46,6 +46,7 @@ impl ApplyWorker {
             ApplyEffect::PublishStatus => self.publish_progress(),
             ApplyEffect::LeadersSeen(leaders) => shared.progress().leaders_seen = leaders,
             ApplyEffect::Applied(applied) => self.on_applied(applied),
+            ApplyEffect::DropInstance(instance) => drop(instance),
             ApplyEffect::EventsSkipped => shared.events.report_gap(),
             ApplyEffect::Answered(answers) => handles.waiters.answer(answers),
             ApplyEffect::Query { point, waiter: Caller::Read(tickets) } => self.query(&point, tickets),

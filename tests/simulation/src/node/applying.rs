@@ -165,6 +165,7 @@ impl Simulation {
             ApplyEffect::Query { point, waiter: Waiter::Range(request) } => {
                 self.serve_range_read(request, &point);
             }
+            ApplyEffect::DropInstance(instance) => drop(instance),
             ApplyEffect::EventsSkipped => self.skip_events(id, group),
             ApplyEffect::IndexReached(_) => self.on_catalog_refreshed(id),
             ApplyEffect::Refused { waiter: Waiter::Client(request), .. } => {
