@@ -75,7 +75,9 @@ func (f *field) omits(value reflect.Value) bool {
 // The cache saves fuel on every row after the first, and for a type that is part of several others. It never affects a
 // result. Its keys are the addresses of types, which are cheaper to hash than interfaces.
 var (
-	cache     = make(map[uintptr]*Type, 24) // a typical call does not grow it
+	cache = make(map[uintptr]*Type, 24) // a typical call does not grow it
+	// unshared has the types that must not become parts of others.
+	unshared  map[uintptr]*Type
 	cacheLock sync.Mutex
 )
 
@@ -88,6 +90,9 @@ func typeOf(source reflect.Type) *Type {
 	cacheLock.Lock()
 	defer cacheLock.Unlock()
 	if t := cache[addressOf(source)]; t != nil {
+		return t
+	}
+	if t := unshared[addressOf(source)]; t != nil {
 		return t
 	}
 	return analyze(source)
@@ -156,6 +161,10 @@ func analyze(source reflect.Type) (t *Type) {
 	// where the analysis began, so no other analysis may reuse these types.
 	if a.hasCycle && a.hasTupleOption {
 		clear(cache)
+		if unshared == nil {
+			unshared = map[uintptr]*Type{}
+		}
+		unshared[addressOf(source)] = root
 	}
 	return root
 }
@@ -258,7 +267,7 @@ func (a *analysis) apply(f *field, option string) {
 	case "required":
 		f.optional = false
 	case "tuple":
-		f.Type, a.hasTupleOption = f.AsTuple(), a.hasTupleOption || f.kind == recordKind
+		f.Type, a.hasTupleOption = f.AsTuple(), a.hasTupleOption || f.kind == recordKind || f.kind == tupleKind
 	default:
 		a.fail(fmt.Sprintf("unsupported tag option %q; use omitempty, omitzero, required or routingKey", option))
 	}
