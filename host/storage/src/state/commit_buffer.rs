@@ -2,8 +2,8 @@
 //!
 //! A key that many log entries set is written only once, and so is the applied point (the last applied index
 //! and its metadata). The whole buffer goes into one atomic write, so the database never contains only part
-//! of an entry's changes. A new row of the host's tables that is removed again, as a message usually is, is not written
-//! at all.
+//! of an entry's changes. A new row of the host's tables, such as a message, is not written at all if a later
+//! buffered commit removes it.
 
 use super::pair_buffer::{Pair, PairBuffer};
 use bytes::Bytes;
@@ -74,7 +74,7 @@ impl CommitBuffer {
     }
 
     /// Records that a write of the buffer has failed, after which the database may or may not have its rows.
-    pub(super) fn mark_rows_stored(&mut self) {
+    pub(super) fn forget_new_marks(&mut self) {
         self.sessions.values_mut().for_each(|change| change.is_new = false);
     }
 

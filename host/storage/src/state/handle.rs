@@ -134,7 +134,7 @@ impl Handle {
         let mut cached = self.cached();
         // After a failed write, any cached value may be wrong.
         let cache_entry = cached.take();
-        self.database.commit(self.group, writes).inspect_err(|_| buffered.mark_rows_stored())?;
+        self.database.commit(self.group, writes).inspect_err(|_| buffered.forget_new_marks())?;
         if let Some((incarnation, namespace, mut deletions)) = cache_entry {
             // Update the cache in the order of the batch, because a range deletion also covers the buffered
             // keys.
