@@ -120,3 +120,15 @@ json_string!(Time, "format": "date-time", accepts_integer: false);
 fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::from_str;
+
+    #[test]
+    fn only_integer_types_take_a_json_number() {
+        assert!(from_str::<Int64>("1234").is_ok() && from_str::<Uint64>("1234").is_ok());
+        assert!(from_str::<Decimal>("1234").is_err() && from_str::<Bytes>("1234").is_err());
+    }
+}

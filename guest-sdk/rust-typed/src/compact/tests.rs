@@ -323,3 +323,27 @@ fn an_error_that_a_type_ignores_still_declines() {
     // The reader fails at the end of the text, which is not even JSON.
     assert_eq!(super::read::<OrDefault>(br#"{"a":1"#), None);
 }
+
+#[test]
+fn escapes_are_declined_before_a_type_runs() {
+    struct Unreachable;
+
+    impl<'a> Deserialize<'a> for Unreachable {
+        fn deserialize<D: Deserializer<'a>>(_: D) -> Result<Self, D::Error> {
+            panic!("the type's code has run")
+        }
+    }
+
+    assert!(super::read::<Unreachable>(br#""\n""#).is_none());
+}
+
+#[test]
+fn special_structs_of_serde_json_are_left_to_the_general_path() {
+    #[derive(Serialize)]
+    #[serde(rename = "$serde_json::private::RawValue")]
+    struct Raw {
+        text: &'static str,
+    }
+
+    assert_eq!(super::write(&Raw { text: "[1]" }), None);
+}

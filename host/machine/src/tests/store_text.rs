@@ -141,6 +141,7 @@ fn keys_are_rendered_as_json() {
     for parts in [&b""[..], b"\x02a", b"\x02a\0\xff\0\x01", b"\x02a\0\x01\x03", b"\x02a\0\x01\x01\x80"] {
         assert!(!rendered(parts, r#""a""#), "{parts:?}");
     }
+    assert!(!rendered(b"\x02a\0\xff\x02b\0\x01", r#"["a","b"]"#), "an escaped zero does not end a part");
 }
 
 #[test]

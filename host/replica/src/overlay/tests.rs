@@ -286,6 +286,16 @@ proptest! {
     }
 }
 
+#[test]
+fn scan_of_several_pages_stops_at_its_limit() {
+    let pairs = (0..3_000_u32).map(|number| (Bytes::copy_from_slice(&number.to_be_bytes()), key("1")));
+    let store = MemoryStore::default();
+    let keys = pairs.clone().map(|(key, value)| (key, Some(value))).collect();
+    commit(&store, StoreChanges { keys, ..StoreChanges::default() });
+    let found = overlay_on(&store).scan(&ScanRange { limit: 1_500, ..ScanRange::everything() });
+    assert!(found.expect("no fault").into_iter().eq(pairs.take(1_500)));
+}
+
 /// A view that counts the pairs that are read from it.
 struct CountingView(Arc<dyn StoreView>, AtomicUsize);
 

@@ -101,3 +101,17 @@ impl CommitBuffer {
         *self = Self { is_enabled: self.is_enabled, ..Self::default() };
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn row_of_a_failed_write_needs_a_tombstone() {
+        let (mut buffer, row) = (CommitBuffer::default(), Bytes::from("row"));
+        buffer.change_row(&row, &RowChange { value: Some(Bytes::new()), is_new: true });
+        buffer.forget_new_marks();
+        buffer.change_row(&row, &RowChange::default());
+        assert!(buffer.sessions().eq([(&row[..], None)]));
+    }
+}
