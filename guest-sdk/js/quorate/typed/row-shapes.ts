@@ -15,14 +15,16 @@ const UNSUPPORTED = "";
 
 const floor = (bound: number | bigint) => (typeof bound === "bigint" ? bound : BigInt(Math.floor(bound)));
 const ceil = (bound: number | bigint) => -floor(-bound);
+const higher = (one: bigint, other: bigint) => (one > other ? one : other);
+const lower = (one: bigint, other: bigint) => (one < other ? one : other);
 
-/** Narrows the range of a type to that of its rules. */
+/** Narrows the range of a type to that of its rules. It converts first, because the engine miscompares numbers with bigints. */
 function range(lowest: bigint, highest: bigint, { min, max, above, below }: Rules): string | undefined {
   let [low, high] = [lowest, highest];
-  if (min !== undefined && min > low) low = ceil(min);
-  if (above !== undefined && above >= low) low = floor(above) + 1n;
-  if (max !== undefined && max < high) high = floor(max);
-  if (below !== undefined && below <= high) high = ceil(below) - 1n;
+  if (min !== undefined) low = higher(low, ceil(min));
+  if (above !== undefined) low = higher(low, floor(above) + 1n);
+  if (max !== undefined) high = lower(high, floor(max));
+  if (below !== undefined) high = lower(high, ceil(below) - 1n);
   return low <= high ? `${String(low)} ${String(high)}` : undefined;
 }
 

@@ -44,49 +44,76 @@ function randomTable(name: string) {
 const tables: NonNullable<ReturnType<typeof randomTable>>[] = [];
 while (tables.length < TABLES) tables.push(...[randomTable(`t${tables.length}`) ?? []].flat());
 
-export default machine({}).command(
-  "compare",
-  { args: { table: z.int() }, result: z.object({ checked: z.int(), declined: z.int() }).nullable() },
-  (_, args) => {
-    const subject = tables[args.table];
-    if (!subject) return null;
-    const { compiled, slow, writers, sample, sampleKey } = subject;
-    const counts = { checked: 0, declined: 0 };
-    const scan: typeof text.scan = (...values) => {
-      const found = text.scan(...values);
-      if (found?.rows !== "[]") counts[found ? "checked" : "declined"]++;
-      return found;
-    };
-    const host = { store, text: { ...text, scan } };
-    const access = (of: typeof compiled) => new TableAccess(of, host, { route: "\0\x01", writable: true });
-    const sides = [access(compiled), access(slow)] as const;
+/** The engine miscompares some of these numbers with bigints. */
+const LIMITS = [-1e12, -3e9, -5, -1.5, 0, 1.5, 3e9];
+const bounded = LIMITS.flatMap((limit) => [
+  z.int().min(limit),
+  z.int().gt(limit),
+  z.int().max(limit),
+  z.int().lt(limit),
+]);
+const boundedTables = [z.int32(), ...bounded].map((schema) => ({
+  schema,
+  shape: compileTable("t", table(z.int(), schema), new Codecs()).checked?.shape ?? "",
+}));
 
-    function assertSame(what: string, run: (rows: TableAccess, side: 0 | 1) => unknown): void {
-      const [fast, expected] = [described(() => run(sides[0], 0)), described(() => run(sides[1], 1))];
-      if (fast !== expected)
-        throw new Error(`${what} of ${JSON.stringify(compiled.row.json)}: ${fast}, not ${expected}`);
+/** Throws unless the host accepts exactly the integers that zod does. */
+function compareBounds(): void {
+  const [start, end] = [toBytes("\x01\x80" + "\0".repeat(7)), toBytes("\x02")];
+  for (const value of LIMITS.flatMap((limit) => [-1, 0, 1].map((step) => Math.floor(limit) + step))) {
+    text.put(start, String(value));
+    for (const { schema, shape } of boundedTables) {
+      const isMatch = !!text.scan(start, end, 1, false, 0, shape);
+      if (isMatch !== schema.safeParse(value).success) throw new Error(`${value} is misjudged by ${shape}`);
     }
+  }
+}
 
-    function assertSameReads(key: unknown): void {
-      const options: PageOptions<unknown> = { limit: 1 + samples.below(4), reverse: samples.below(2) === 0 };
-      assertSame("get", (rows) => rows.get(key));
-      assertSame("entries", (rows) => [...rows.entries(options)]);
-      assertSame("page", (rows) => rows.page(options));
-      assertSame("text", (rows, side) => writers[side](rows.page({ ...options, after: rows.page(options).next })));
-    }
+export default machine({})
+  .command("compare_bounds", {}, compareBounds)
+  .command(
+    "compare",
+    { args: { table: z.int() }, result: z.object({ checked: z.int(), declined: z.int() }).nullable() },
+    (_, args) => {
+      const subject = tables[args.table];
+      if (!subject) return null;
+      const { compiled, slow, writers, sample, sampleKey } = subject;
+      const counts = { checked: 0, declined: 0 };
+      const scan: typeof text.scan = (...values) => {
+        const found = text.scan(...values);
+        if (found?.rows !== "[]") counts[found ? "checked" : "declined"]++;
+        return found;
+      };
+      const host = { store, text: { ...text, scan } };
+      const access = (of: typeof compiled) => new TableAccess(of, host, { route: "\0\x01", writable: true });
+      const sides = [access(compiled), access(slow)] as const;
 
-    for (let round = 0; round < ROUNDS; round++) {
-      const [key, row] = [sampleKey(), sample()];
-      const storeKey = () => toBytes(sides[1].base() + compiled.keys.encode(key));
-      assertSame("put", (rows) => (rows.put(key, row), text.get(storeKey())));
-      if (described(storeKey).startsWith("{") && text.get(storeKey())) {
-        const stored = text.get(storeKey()) ?? "";
-        assertSameReads(key);
-        text.put(storeKey(), samples.damaged(stored).toWellFormed());
-        assertSameReads(key);
-        text.put(storeKey(), stored);
+      function assertSame(what: string, run: (rows: TableAccess, side: 0 | 1) => unknown): void {
+        const [fast, expected] = [described(() => run(sides[0], 0)), described(() => run(sides[1], 1))];
+        if (fast !== expected)
+          throw new Error(`${what} of ${JSON.stringify(compiled.row.json)}: ${fast}, not ${expected}`);
       }
-    }
-    return counts;
-  },
-);
+
+      function assertSameReads(key: unknown): void {
+        const options: PageOptions<unknown> = { limit: 1 + samples.below(4), reverse: samples.below(2) === 0 };
+        assertSame("get", (rows) => rows.get(key));
+        assertSame("entries", (rows) => [...rows.entries(options)]);
+        assertSame("page", (rows) => rows.page(options));
+        assertSame("text", (rows, side) => writers[side](rows.page({ ...options, after: rows.page(options).next })));
+      }
+
+      for (let round = 0; round < ROUNDS; round++) {
+        const [key, row] = [sampleKey(), sample()];
+        const storeKey = () => toBytes(sides[1].base() + compiled.keys.encode(key));
+        assertSame("put", (rows) => (rows.put(key, row), text.get(storeKey())));
+        if (described(storeKey).startsWith("{") && text.get(storeKey())) {
+          const stored = text.get(storeKey()) ?? "";
+          assertSameReads(key);
+          text.put(storeKey(), samples.damaged(stored).toWellFormed());
+          assertSameReads(key);
+          text.put(storeKey(), stored);
+        }
+      }
+      return counts;
+    },
+  );

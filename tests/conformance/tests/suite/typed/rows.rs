@@ -95,6 +95,7 @@ pub(super) fn rich_schemas_cost_little_more_than_plain_ones(language: &'static s
 #[test]
 fn typescript_fast_paths_agree_with_the_general_code_on_random_tables() {
     let Some(mut plugin) = Probe::start_plugin("typescript", "random-rows") else { return };
+    assert_eq!(plugin.command("compare_bounds", &json!({})), Value::Null);
     let tables = (0..).map(|table| plugin.command("compare", &json!({"table": table})));
     let counts: Vec<_> = tables.take_while(|counts| !counts.is_null()).collect();
     let [checked, declined] = ["checked", "declined"]
