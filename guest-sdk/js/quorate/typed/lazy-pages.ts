@@ -23,18 +23,24 @@ export interface CheckedRows extends Schemas {
 interface RowsGetter {
   (): Rows;
   /** Set until the rows are read or replaced. */
-  unread?: { table: Schemas; text: string } | undefined;
+  unread?: { page: object; table: Schemas; text: string } | undefined;
 }
 
 export function lazyPage(table: CheckedRows, text: string, next: string | undefined): Page<unknown, unknown> {
+  const page = {};
   let rows: Rows;
-  const set = (value: Rows) => {
+  const keep = (value: Rows) => {
     get.unread = undefined;
     return (rows = value);
   };
-  const get: RowsGetter = () => (get.unread ? set(table.decode(text)) : rows);
-  get.unread = { table, text };
-  const page = Object.defineProperty({}, "rows", { get, set, enumerable: true, configurable: true });
+  const get: RowsGetter = () => (get.unread ? keep(table.decode(text)) : rows);
+  get.unread = { page, table, text };
+  // As with a plain property, this fails for a frozen page, and does not change a prototype.
+  function set(this: object, value: Rows): void {
+    if (this === page && !Object.isFrozen(page)) keep(value);
+    else Object.defineProperty(this, "rows", { value, writable: true, enumerable: true, configurable: true });
+  }
+  Object.defineProperty(page, "rows", { get, set, enumerable: true, configurable: true });
   return (next === undefined ? page : Object.assign(page, { next })) as Page<unknown, unknown>;
 }
 
@@ -44,7 +50,9 @@ export function spliceOf(declared: Schemas | undefined): Splice | undefined {
   return (page) => {
     // eslint-disable-next-line @typescript-eslint/unbound-method -- The getter is not called.
     const { unread } = (Object.getOwnPropertyDescriptor(page, "rows")?.get ?? {}) as RowsGetter;
-    if (unread?.table.key !== declared.key || unread.table.row !== declared.row) return undefined;
+    // A proxy has its target's getter, but may filter the rows.
+    if (!unread || unread.page !== page) return undefined;
+    if (unread.table.key !== declared.key || unread.table.row !== declared.row) return undefined;
     const { next } = page as { next?: unknown };
     if (next === undefined) return `{"rows":${unread.text}}`;
     return typeof next === "string" && next.isWellFormed()
