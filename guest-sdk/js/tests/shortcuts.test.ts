@@ -56,6 +56,7 @@ test("zod does not run for valid values with bounds, enums, optional fields and 
   const schema = z.object({
     amount: z.int64().min(0n),
     currency: z.string().length(3),
+    name: z.string().min(4).max(4),
     kind: z.enum(["a", "b"]),
     note: z.string().max(9).nullish(),
     tags: z
@@ -67,11 +68,20 @@ test("zod does not run for valid values with bounds, enums, optional fields and 
   const codecs = new Codecs();
   const [incoming, outgoing, stored] = [codecs.incoming(schema), codecs.outgoing(schema), codecs.stored(schema)];
   schema._zod.run = schema._zod.parse = () => assert.fail("zod has run");
-  const row = { amount: 1n, currency: "EUR", kind: "a", email: "a@example.com" };
-  const json = '{"amount":"1","currency":"EUR","kind":"a","tags":[],"email":"a@example.com"}';
+  const row = { amount: 1n, currency: "EUR", name: "%F😀名", kind: "a", email: "a@example.com" };
+  const json = '{"amount":"1","currency":"EUR","name":"%F😀名","kind":"a","tags":[],"email":"a@example.com"}';
   for (const { write } of [outgoing, stored]) assert.equal(write(row), json);
   for (const { decode } of [incoming, stored]) assert.deepEqual(decode({ ...row, amount: "1" }), { ...row, tags: [] });
   assert.throws(() => stored.write({ ...row, amount: -1n }));
+});
+
+test("an earlier zod, which may count differently, measures strings itself", () => {
+  const hasShape = (version: object) => {
+    const name = z.string().max(1);
+    Object.assign(name._zod, { version });
+    return compileTable("t", table(z.int(), { name }), new Codecs()).checked !== undefined;
+  };
+  assert.ok(hasShape({ major: 4, minor: 7, patch: 0 }) && !hasShape({ major: 4, minor: 5, patch: 9 }));
 });
 
 test("zod runs only for the fields of a plain object that need it", () => {
@@ -135,6 +145,15 @@ test("a page is copied as text only while its rows are unread, and only into its
     '{"rows":[{"key":1,"value":{"a":2}}],"next":"n"}',
   );
   assert.throws(() => written((unread) => Object.assign(unread, { next: 1 })), { path: ["next"] });
+  assert.equal(
+    written((unread) => new Proxy(unread, { get: (_, name) => (name === "rows" ? [] : undefined) })),
+    '{"rows":[]}',
+  );
+  assert.equal(
+    written((unread) => void Object.assign(Object.create(unread), { rows: [] })),
+    `{"rows":${rows},"next":"n"}`,
+  );
+  assert.throws(() => written((unread) => Object.assign(Object.freeze(unread), { rows: [] })), TypeError);
 });
 
 test("every field of a plain object of schemas is validated", () => {

@@ -20,8 +20,15 @@ import type { Rules } from "./zod-rules.ts";
 const { stringify } = JSON;
 const { isArray } = Array;
 const IS_OBJECT = 'if (typeof value !== "object" || value === null || isArray(value)) return;';
+
+/** Costs a fraction of iterating. In UTF-8, only the code points that take two UTF-16 units start with F0 or more. */
+function codePoints(text: string): number {
+  const escaped = encodeURI(text);
+  return escaped.length === text.length ? text.length : text.length + 1 - escaped.split("%F").length;
+}
+
 const BUILT_INS = {
-  codePoints: (text: string) => Array.from(text).length,
+  codePoints,
   isArray,
   isFinite: Number.isFinite,
   isSafeInteger: Number.isSafeInteger,
@@ -54,10 +61,12 @@ function boundTests(subject: string, { min, max, above, below }: Rules): string[
   );
 }
 
-/** Depending on its version, zod counts UTF-16 units or code points. These tests hold for both. */
+/** A code point takes one or two UTF-16 units, so most strings need no counting. */
 function lengthTests(name: string, { min = 0, max }: Rules): string[] {
-  const isLongEnough = `(${name}.length >= ${2 * Math.ceil(Number(min)) - 1} || codePoints(${name}) >= ${String(min)})`;
-  return [...(min > 0 ? [isLongEnough] : []), ...(max === undefined ? [] : [`${name}.length <= ${String(max)}`])];
+  const [units, count] = [`${name}.length`, `codePoints(${name})`];
+  const isLongEnough = `(${units} >= ${2 * Math.ceil(Number(min)) - 1} || ${count} >= ${String(min)})`;
+  const isShortEnough = `(${units} <= ${String(max)} || ${units} <= 2 * ${String(max)} && ${count} <= ${String(max)})`;
+  return [...(min > 0 ? [isLongEnough] : []), ...(max === undefined ? [] : [isShortEnough])];
 }
 
 function declineUnless(...tests: string[]): string {

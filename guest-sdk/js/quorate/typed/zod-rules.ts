@@ -5,7 +5,7 @@ import type { StandardSchema } from "./schema.ts";
 
 /** All that validation does to a value, apart from checking the structure that its JSON Schema describes. */
 export interface Rules {
-  /** Inclusive bounds of a number, or of the length of a string or an array. */
+  /** Inclusive bounds of a number, or of the length of an array or a string, in code points. */
   min?: number | bigint;
   max?: number | bigint;
   /** Exclusive bounds of a number. */
@@ -45,7 +45,10 @@ interface Definition extends Check {
   shape: Record<string, StandardSchema>;
 }
 
-type ZodSchema = StandardSchema & { _zod: { def: Definition; values?: Set<unknown> }; meta?: () => object | undefined };
+type ZodSchema = StandardSchema & {
+  _zod: { def: Definition; values?: Set<unknown>; version: { major: number; minor: number; patch: number } };
+  meta?: () => object | undefined;
+};
 
 /** Metadata with these keys replaces the structure in the JSON Schema, which would then differ from zod's. */
 const STRUCTURE = [
@@ -71,14 +74,15 @@ function limitsOf({ check, format = "", minimum, maximum, length, value, inclusi
   return undefined;
 }
 
-function bounds(checks: Check[]): Rules | undefined {
+/** Declines a limit that is not of the given type, because the engine miscompares numbers with bigints. */
+function bounds(checks: Check[], type: "number" | "bigint"): Rules | undefined {
   const rules: Rules = {};
   for (const limits of checks.map(limitsOf)) {
     if (!limits) return undefined;
     for (const name of ["min", "max", "above", "below"] as const) {
       const [known, limit] = [rules[name], limits[name]];
       if (limit === undefined) continue;
-      if (typeof limit === "number" && !Number.isFinite(limit)) return undefined;
+      if (typeof limit !== type || (type === "number" && !Number.isFinite(limit))) return undefined;
       const isLower = name === "min" || name === "above";
       if (known === undefined || (isLower ? limit > known : limit < known)) rules[name] = limit;
     }
@@ -129,6 +133,11 @@ function hasOwnStructure(schema: ZodSchema, type: string): boolean {
   return metadata.every(([key, value]) => !STRUCTURE.includes(key) || known[key] === value);
 }
 
+/** Whether this is zod 4.6.7 or later. An earlier version may measure a string in UTF-16 units. */
+function countsCodePoints({ _zod: { version } }: ZodSchema): boolean {
+  return (version.major - 4 || version.minor - 6 || version.patch - 7) >= 0;
+}
+
 const extracted = new WeakMap<StandardSchema, Rules | undefined>();
 
 /** Returns undefined for another library's schema, and for any type or check that is not known to be simple. */
@@ -149,11 +158,13 @@ function extract(schema: StandardSchema): Rules | undefined {
   const checks = [...(def.check ? [def] : []), ...(def.checks ?? []).map(({ _zod }) => _zod.def)];
   const isBytes = def.type === "custom" && "x-native" in ((schema as ZodSchema).meta?.() ?? {});
   if (isBytes || ["string", "number", "bigint", "date"].includes(def.type)) {
-    const isBounded = !isBytes && (def.type !== "date" || !checks.length);
-    return (isBounded ? bounds(checks) : undefined) ?? { passes: (value) => keeps(schema, value) };
+    const hasKnownChecks = def.type === "string" ? countsCodePoints(schema as ZodSchema) : def.type !== "date";
+    const isBounded = !isBytes && (hasKnownChecks || !checks.length);
+    const rules = isBounded ? bounds(checks, def.type === "bigint" ? "bigint" : "number") : undefined;
+    return rules ?? { passes: (value) => keeps(schema, value) };
   }
   if (def.type === "array") {
-    const [items, rules] = [zodRules(def.element), bounds(checks)];
+    const [items, rules] = [zodRules(def.element), bounds(checks, "number")];
     return items && rules && { ...rules, items };
   }
   if (checks.length) return undefined;

@@ -56,7 +56,7 @@ fn check(json: &[u8]) {
         text("at").and_then(|at| at.parse::<Time>().ok()).map(|at| at.to_string()).as_deref(),
         text("at")
     );
-    assert!(text("note").is_none_or(|note| !note.is_empty() && note.encode_utf16().count() <= 5));
+    assert!(text("note").is_none_or(|note| !note.is_empty() && note.chars().count() <= 5));
     assert!(text("price").is_some_and(|price| price.parse::<Decimal>().is_ok()));
     assert!(matches!(text("state"), Some("paid" | "open")));
 }

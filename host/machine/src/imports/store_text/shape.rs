@@ -23,9 +23,13 @@ pub(super) struct Shape<'a>(Vec<Step<'a>>);
 
 enum Step<'a> {
     Text(&'a str),
-    Skip { steps: usize, text: &'a str },
+    Skip {
+        steps: usize,
+        text: &'a str,
+    },
     Integer(RangeInclusive<i64>),
-    String { code_points_min: usize, utf16_units_max: usize },
+    /// The bounds are in code points.
+    String(RangeInclusive<u32>),
     Decimal,
     Time,
 }
@@ -79,10 +83,7 @@ impl<'a> Step<'a> {
                 Some(Self::Skip { steps: steps.parse::<u32>().ok()? as usize, text })
             }
             Some(("integer", bounds)) => two_numbers(bounds).map(|(min, max)| Self::Integer(min..=max)),
-            Some(("string", bounds)) => two_numbers::<u32>(bounds).map(|(min, max)| Self::String {
-                code_points_min: min as usize,
-                utf16_units_max: max as usize,
-            }),
+            Some(("string", bounds)) => two_numbers(bounds).map(|(min, max)| Self::String(min..=max)),
             None if line == "decimal" => Some(Self::Decimal),
             None if line == "time" => Some(Self::Time),
             _ => None,
@@ -100,9 +101,9 @@ impl<'a> Step<'a> {
                 let is_shortest = integer == "0" || !digits.starts_with('0');
                 (is_shortest && bounds.contains(&integer.parse().ok()?)).then_some(rest)
             }
-            Self::String { code_points_min, utf16_units_max } => {
-                let (code_points, utf16_units, rest) = split_string(text)?;
-                (code_points >= *code_points_min && utf16_units <= *utf16_units_max).then_some(rest)
+            Self::String(bounds) => {
+                let (code_points, rest) = split_string(text)?;
+                bounds.contains(&code_points.try_into().ok()?).then_some(rest)
             }
             Self::Decimal => {
                 let (decimal, rest) = text.strip_prefix('"')?.split_once('"')?;
@@ -118,25 +119,22 @@ impl<'a> Step<'a> {
     }
 }
 
-/// Reads a JSON string that has only the shortest necessary escapes. Returns its length in code points and in UTF-16
-/// units, and the text after it.
-fn split_string(text: &str) -> Option<(usize, usize, &str)> {
+/// Reads a JSON string that has only the shortest necessary escapes. Returns its length in code points, and the text
+/// after it.
+fn split_string(text: &str) -> Option<(usize, &str)> {
     let mut rest = text.strip_prefix('"')?.as_bytes();
-    let (mut code_points, mut surrogate_pairs) = (0, 0);
+    let mut code_points = 0;
     loop {
         rest = match rest {
             [b'"', rest @ ..] => {
-                return Some((code_points, code_points + surrogate_pairs, &text[text.len() - rest.len()..]));
+                return Some((code_points, &text[text.len() - rest.len()..]));
             }
             [b'\\', b'"' | b'\\' | b'b' | b'f' | b'n' | b'r' | b't', rest @ ..]
             | [b'\\', b'u', b'0', b'0', b'0', b'0'..=b'7' | b'b' | b'e' | b'f', rest @ ..]
             | [b'\\', b'u', b'0', b'0', b'1', b'0'..=b'9' | b'a'..=b'f', rest @ ..] => rest,
             [] | [b'\\' | ..b' ', ..] => return None,
             [..0x80, rest @ ..] | [..0xe0, _, rest @ ..] | [..0xf0, _, _, rest @ ..] => rest,
-            [_, rest @ ..] => {
-                surrogate_pairs += 1;
-                rest.get(3..)?
-            }
+            [_, rest @ ..] => rest.get(3..)?,
         };
         code_points += 1;
     }
@@ -177,9 +175,9 @@ mod tests {
     }
 
     #[test]
-    fn string_bounds_hold_for_both_ways_to_count() {
-        let matching = [r#""ab""#, r#""é名\n""#, r#""😀a""#];
-        assert_matches("string 2 3", &matching, &[r#""a""#, r#""😀""#, r#""abcd""#, r#""😀😀""#]);
+    fn string_bounds_count_code_points() {
+        let matching = [r#""ab""#, r#""é名\n""#, r#""😀a""#, r#""😀😀😀""#];
+        assert_matches("string 2 3", &matching, &[r#""a""#, r#""😀""#, r#""abcd""#, r#""😀😀😀😀""#]);
     }
 
     #[test]
