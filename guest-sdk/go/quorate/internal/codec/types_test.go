@@ -12,7 +12,7 @@ type branch struct {
 }
 
 type link struct {
-	To branch `json:"to,tuple"`
+	To branch `json:"to" quorate:"tuple"`
 }
 
 type tupleBranch struct {
@@ -22,7 +22,7 @@ type tupleBranch struct {
 }
 
 type tupleLink struct {
-	To tupleBranch `json:"to,tuple"`
+	To tupleBranch `json:"to" quorate:"tuple"`
 }
 
 func checkStored[T any](t *testing.T, value T, text string) {
