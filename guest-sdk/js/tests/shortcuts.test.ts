@@ -154,6 +154,11 @@ test("a page is copied as text only while its rows are unread, and only into its
     `{"rows":${rows},"next":"n"}`,
   );
   assert.throws(() => written((unread) => Object.assign(Object.freeze(unread), { rows: [] })), TypeError);
+  assert.deepEqual(Object.assign(Object.seal(lazyPage(checked, rows, undefined)), { rows: [] }).rows, []);
+  assert.equal(
+    written((unread) => Object.defineProperty(unread, "next", { get: () => void unread.rows.pop() })),
+    '{"rows":[]}',
+  );
 });
 
 test("every field of a plain object of schemas is validated", () => {

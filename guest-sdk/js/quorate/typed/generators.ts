@@ -21,7 +21,10 @@ const { stringify } = JSON;
 const { isArray } = Array;
 const IS_OBJECT = 'if (typeof value !== "object" || value === null || isArray(value)) return;';
 
-/** Costs a fraction of iterating. In UTF-8, only the code points that take two UTF-16 units start with F0 or more. */
+/**
+ * Costs a fraction of iterating. In UTF-8, only the code points that take two UTF-16 units start with F0 or more.
+ * Throws for an unpaired surrogate.
+ */
 function codePoints(text: string): number {
   const escaped = encodeURI(text);
   return escaped.length === text.length ? text.length : text.length + 1 - escaped.split("%F").length;

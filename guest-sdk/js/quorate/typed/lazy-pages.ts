@@ -26,8 +26,11 @@ interface RowsGetter {
   unread?: { page: object; table: Schemas; text: string } | undefined;
 }
 
+/** A hidden data property. Without one, a sealed page would count as frozen. */
+const THAWED = Symbol();
+
 export function lazyPage(table: CheckedRows, text: string, next: string | undefined): Page<unknown, unknown> {
-  const page = {};
+  const page = Object.defineProperty({}, THAWED, { writable: true });
   let rows: Rows;
   const keep = (value: Rows) => {
     get.unread = undefined;
@@ -48,12 +51,13 @@ export function lazyPage(table: CheckedRows, text: string, next: string | undefi
 export function spliceOf(declared: Schemas | undefined): Splice | undefined {
   if (!declared) return undefined;
   return (page) => {
+    // This comes first, because a getter could change the rows.
+    const { next } = page as { next?: unknown };
     // eslint-disable-next-line @typescript-eslint/unbound-method -- The getter is not called.
     const { unread } = (Object.getOwnPropertyDescriptor(page, "rows")?.get ?? {}) as RowsGetter;
     // A proxy has its target's getter, but may filter the rows.
     if (!unread || unread.page !== page) return undefined;
     if (unread.table.key !== declared.key || unread.table.row !== declared.row) return undefined;
-    const { next } = page as { next?: unknown };
     if (next === undefined) return `{"rows":${unread.text}}`;
     return typeof next === "string" && next.isWellFormed()
       ? `{"rows":${unread.text},"next":${JSON.stringify(next)}}`

@@ -5,7 +5,7 @@ import type { StandardSchema } from "./schema.ts";
 
 /** All that validation does to a value, apart from checking the structure that its JSON Schema describes. */
 export interface Rules {
-  /** Inclusive bounds of a number, or of the length of an array or a string, in code points. */
+  /** Inclusive bounds of a number, of an array's length, or of a string's code points. */
   min?: number | bigint;
   max?: number | bigint;
   /** Exclusive bounds of a number. */
@@ -158,9 +158,9 @@ function extract(schema: StandardSchema): Rules | undefined {
   const checks = [...(def.check ? [def] : []), ...(def.checks ?? []).map(({ _zod }) => _zod.def)];
   const isBytes = def.type === "custom" && "x-native" in ((schema as ZodSchema).meta?.() ?? {});
   if (isBytes || ["string", "number", "bigint", "date"].includes(def.type)) {
-    const hasKnownChecks = def.type === "string" ? countsCodePoints(schema as ZodSchema) : def.type !== "date";
-    const isBounded = !isBytes && (hasKnownChecks || !checks.length);
-    const rules = isBounded ? bounds(checks, def.type === "bigint" ? "bigint" : "number") : undefined;
+    const checksNeedZod = def.type === "date" || (def.type === "string" && !countsCodePoints(schema as ZodSchema));
+    const needsZod = isBytes || (checksNeedZod && checks.length > 0);
+    const rules = needsZod ? undefined : bounds(checks, def.type === "bigint" ? "bigint" : "number");
     return rules ?? { passes: (value) => keeps(schema, value) };
   }
   if (def.type === "array") {
