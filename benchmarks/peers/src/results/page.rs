@@ -25,15 +25,13 @@ fn read(file: &str) -> Result<String> {
 
 /// Replaces every generated part of the page.
 fn render(page: &str, results: &Results) -> Result<String> {
-    let is_measured = |section: &Section| results.comparisons.iter().any(|entry| entry.section == *section);
-    let sections = Section::ALL.into_iter().filter(is_measured);
-    let sections = sections.map(|section| (section.name(), tables::section(results, section)));
+    let sections = Section::ALL.map(|section| (section.name(), tables::section(results, section)));
     let others = [
         ("conditions", tables::conditions(results)),
         ("basic details", tables::basic_details(results)),
         ("disk", tables::disk(results)),
     ];
-    sections.chain(others).try_fold(page.to_owned(), |page, (name, text)| {
+    sections.into_iter().chain(others).try_fold(page.to_owned(), |page, (name, text)| {
         let start = format!("<!-- results: {name} -->");
         let (before, rest) = page.split_once(&start).with_context(|| format!("the page lacks {start}"))?;
         let (_, after) = rest
