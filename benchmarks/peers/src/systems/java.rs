@@ -69,6 +69,8 @@ impl JavaPeer {
 
     fn java_command(&self, class: &str, config: &BenchConfig) -> Result<Command> {
         let mut command = Command::new("java");
+        // An overloaded node writes thread dumps to its working directory.
+        command.current_dir(tools::cache()?.join("java"));
         command.args(OPENED_PACKAGES.map(|package| format!("--add-opens=java.base/{package}=ALL-UNNAMED")));
         command.args(
             config.dataset().split_keys().map(|split_keys| format!("-Dborders={}", split_keys.join(","))),
