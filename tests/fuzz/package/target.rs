@@ -42,5 +42,5 @@ fn write_seeds() {
 }
 
 libfuzzer_sys::fuzz_target!(init: write_seeds(), |input: &[u8]| {
-    harness::run(input);
+    let _is_accepted = harness::run(input);
 });
