@@ -7,7 +7,9 @@ fn seeds() -> Vec<Vec<u8>> {
     Vec::new()
 }
 
-fn run(_input: &[u8]) {}
+fn run(_input: &[u8]) -> bool {
+    true
+}
 
 macro_rules! fuzz_target {
     (init: $init:expr, $run:expr) => {
