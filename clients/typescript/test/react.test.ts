@@ -139,3 +139,33 @@ await test("commands without a pause do not hide other people's changes", LIMIT,
   await shown("ada 1 XABC, live, pending");
   await finish(first, second);
 });
+
+await test("an answer that may include a later command is held back, but not forever", LIMIT, async (t) => {
+  const { page, shown, query, render, finish } = await open(t);
+  const props = { user: "ada", id: 1n } as const;
+  async function append(text: string, result: string): Promise<void> {
+    await page.evaluate((text) => app.commands.append(text), text);
+    await shown(`ada 1 ${result}, live, pending`);
+    await page.evaluate(() => app.commands.settle());
+    await shown(`ada 1 ${result}, live`);
+  }
+  const first = (await render(props)).answer('"a"');
+  await shown("ada 1 A, live");
+  await append("b", "AB");
+  const second = await query(props);
+  await append("c", "ABC");
+  second.answer('"abc"');
+
+  const third = await query(props);
+  await page.evaluate(() => app.commands.append("d"));
+  await shown("ada 1 ABCD, live, pending");
+  third.answer('"abc"').end("GROUP_NOT_READY");
+  await shown("ada 1 ABCD, reconnecting, pending");
+  await page.clock.runFor(500);
+  const fourth = (await query(props)).answer('"xabc"');
+  await shown("ada 1 ABCD, live, pending");
+  // The query restarts although a command is pending.
+  const fifth = (await query(props)).answer('"xabc"');
+  await shown("ada 1 XABCD, live, pending");
+  await finish(first, second, fourth, fifth);
+});
