@@ -1,24 +1,16 @@
 import assert from "node:assert/strict";
-import { createServer } from "node:http";
 import { test } from "node:test";
-import { build } from "esbuild";
-import type * as library from "quorate-client";
 import { startDevNode } from "quorate-client/testing";
-import type { Probe } from "./generated/probe.js";
-import { launch, skip } from "./chromium.js";
-import { COUNTER, listen, PROBE, RETAINED, startProxy } from "./support.js";
+import type * as library from "./browser-page.js";
+import { launch, serve, skip } from "./chromium.js";
+import { Link } from "./network.js";
+import { COUNTER, PROBE, RETAINED } from "./support.js";
 
 /** The bundled package, which is a global variable of the page. */
-declare const quorate: typeof library & { Probe: typeof Probe };
+declare const app: typeof library;
 
 await test("in Chromium", { skip, timeout: 180_000 }, async (t) => {
-  const contents = 'export * from "quorate-client"; export * from "./generated/probe.js"';
-  const stdin = { contents, resolveDir: import.meta.dirname };
-  const bundle = await build({ stdin, bundle: true, globalName: "quorate", write: false });
-  const site = createServer((_, response) => {
-    response.setHeader("content-type", "text/html").end(`<script>${bundle.outputFiles[0]?.text ?? ""}</script>`);
-  });
-  const origin = `http://${await listen(t, site)}`;
+  const { origin } = await serve(t, "browser-page.js");
   const node = await startDevNode(t, { origins: [origin] });
   const browser = await launch(t);
   const page = await browser.newPage();
@@ -27,9 +19,9 @@ await test("in Chromium", { skip, timeout: 180_000 }, async (t) => {
   /** Creates a group, and a handle to it in the page that connects through a proxy. */
   async function deploy(name: string, options = {}) {
     const direct = await node.deploy(name, COUNTER, options);
-    const proxy = await startProxy(t, node.address);
+    const proxy = await Link.to(t, node.address);
     const target = { address: proxy.address, name };
-    const group = await page.evaluateHandle(({ address, name }) => new quorate.Client(address).group(name), target);
+    const group = await page.evaluateHandle(({ address, name }) => new app.Client(address).group(name), target);
     return { direct, proxy, group };
   }
 
@@ -52,7 +44,7 @@ await test("in Chromium", { skip, timeout: 180_000 }, async (t) => {
     const { proxy } = await deploy("web/routed");
     const group = await page.evaluateHandle(
       (address) =>
-        new quorate.Client(address).createGroup("web/ranges", "web/routed@1", {
+        new app.Client(address).createGroup("web/ranges", "web/routed@1", {
           sharding: { partitioning: "hashed", ranges: 2 },
         }),
       proxy.address,
@@ -108,7 +100,7 @@ await test("in Chromium", { skip, timeout: 180_000 }, async (t) => {
     await node.deploy("web/typed", PROBE);
     const values = { int64: 2n ** 62n + 1n, time: new Date(1), bytes: new Uint8Array([251, 255]) };
     const echoed = await page.evaluate(
-      ({ address, values }) => new quorate.Probe(new quorate.Client(address).group("web/typed")).echo(values),
+      ({ address, values }) => new app.Probe(new app.Client(address).group("web/typed")).echo(values),
       { address: node.address, values },
     );
     // The plugin returns `null` for the other fields.

@@ -10,6 +10,12 @@ export class Link {
   stripsUpgrades = false;
   /** If not, acts like a gateway that has no route for it. */
   knowsSocketPath = true;
+  /** Resets the connection in place of the next response that contains this text. */
+  loseNext: string | undefined;
+  /** Runs when that happens. */
+  onLoss?: () => void;
+  /** Answers every command with this raw HTTP response. */
+  refusal?: string;
   /** The open connections that carry a WebSocket, and those that carry one live query. */
   readonly sockets = new Set<Socket>();
   readonly streams = new Set<Socket>();
@@ -42,9 +48,17 @@ export class Link {
       this.#all.add(socket.on("error", () => undefined));
     }
     if (this.#isDown) return;
-    node.on("data", (data) => client.write(data)).on("close", () => client.end());
+    node.on("close", () => client.end());
+    node.on("data", (data) => {
+      if (!this.loseNext || !data.includes(this.loseNext)) return void client.write(data);
+      this.loseNext = undefined;
+      this.onLoss?.();
+      client.resetAndDestroy();
+    });
     client.on("data", (data) => {
       let text = data.toString("latin1");
+      if (this.refusal && /^POST \S+\/commands/.test(text)) return void client.end(this.refusal);
+      if (!client.writable) return;
       if (!this.knowsSocketPath && text.startsWith("GET /v1/live")) return void client.end("HTTP/1.0 502 None\r\n\r\n");
       if (this.stripsUpgrades) text = text.replace(/^upgrade: websocket\r\n/im, "");
       if (/^upgrade: websocket/im.test(text)) this.sockets.add(client);

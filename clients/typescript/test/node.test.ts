@@ -16,7 +16,8 @@ import {
   type WatchItem,
 } from "quorate-client";
 import { startDevNode } from "quorate-client/testing";
-import { COUNTER, listen, RETAINED, startProxy } from "./support.js";
+import { Link } from "./network.js";
+import { COUNTER, listen, RETAINED } from "./support.js";
 
 const INVALID = { name: "QuorateError", reason: "INVALID_ARGUMENT" };
 
@@ -27,7 +28,7 @@ async function next(items: AsyncIterator<WatchItem | FollowItem, undefined>): Pr
 
 await test("in Node.js", { timeout: 120_000 }, async (t) => {
   const node = await startDevNode(t);
-  const proxy = await startProxy(t, node.address);
+  const proxy = await Link.to(t, node.address);
   const proxied = new Client(proxy.address, { batch: false });
   t.after(() => proxied.close());
 
@@ -103,7 +104,7 @@ await test("in Node.js", { timeout: 120_000 }, async (t) => {
     const sharding = { partitioning: "ordered", splitAt: ["m"] } as const;
     const { name } = await node.client.createGroup("test/same-ranges", "test/same@1", { sharding });
     // Any command over HTTP will fail through this proxy.
-    const streamsOnly = await startProxy(t, node.address);
+    const streamsOnly = await Link.to(t, node.address);
     const streaming = new Client(streamsOnly.address);
     t.after(() => streaming.close());
     await streaming.group("test/same").submit("add 1", { idempotencyKey: "first" });

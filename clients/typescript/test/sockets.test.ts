@@ -20,7 +20,7 @@ const PROFILE = '{"method":"profile","args":{}}';
 const PATIENT = { timeoutMs: STEP_TIMEOUT_MS };
 
 await test("under quorate dev", { timeout: 2 * STEP_TIMEOUT_MS }, async (t) => {
-  const site = await serve(t, "sockets-page.js");
+  const site = await serve(t, "browser-page.js");
   const [servers, address, provider] = [new Servers(t, [7300]), `${OWN_HOST}:7300`, `${OWN_HOST}:7310`];
   const flags = `--listen ${address} --users=${provider} --allow-origin ${site.origin} --folder data --output json`;
   const dev = servers.start(`dev ${flags}`);

@@ -1,3 +1,0 @@
-// The browser's side of sockets.test.ts.
-
-export * from "quorate-client";
