@@ -26,11 +26,17 @@ use std::{
 };
 use tokio::time::{Instant, sleep};
 
-/// The delay after the cluster has refused the keys, and between two reports of failures, unless the period is shorter.
+/// The delay after a refusal, and between two reports of failures, unless the period is shorter.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
-/// The reasons for which the cluster keeps refusing keys until an admin acts.
-const REFUSALS: [&str; 4] =
-    [reason::ISSUER_NOT_FOUND, reason::PERMISSION_DENIED, reason::TOKEN_INVALID, reason::TOKEN_MISSING];
+/// The failures that an early retry makes worse: the cluster audits each refusal, and a provider may count each
+/// request towards its rate limit.
+const REFUSALS: [&str; 5] = [
+    reason::ISSUER_NOT_FOUND,
+    reason::PERMISSION_DENIED,
+    reason::QUOTA_EXCEEDED,
+    reason::TOKEN_INVALID,
+    reason::TOKEN_MISSING,
+];
 
 /// `quorate issuer sync`
 #[derive(Args, Debug)]
@@ -186,18 +192,12 @@ impl Target<'_> {
                 keys_url = None;
             }
             let step = async {
-                let keys =
-                    self.fetch(&mut keys_url).await.map_err(|failure| (failure, poll.min(retry_delay)))?;
+                let keys = self.fetch(&mut keys_url).await?;
                 let json = keys.to_json();
                 if current.is_some_and(|written| written.json == json) {
                     return Ok(None);
                 }
-                let issuer = self.write(client, &keys).await.map_err(|failure| {
-                    // The cluster audits each refusal, and an immediate retry would not help.
-                    let is_refusal = REFUSALS.iter().any(|reason| failure.reason == *reason);
-                    (failure, if is_refusal { retry_delay } else { poll.min(retry_delay) })
-                })?;
-                Ok::<_, (Failure, Duration)>(Some((json, issuer)))
+                Ok::<_, Failure>(Some((json, self.write(client, &keys).await?)))
             };
             let delay = match step.await {
                 Ok(None) => poll,
@@ -209,14 +209,15 @@ impl Target<'_> {
                     (written, reported) = (Some(Written { json, ids, at: Instant::now() }), None);
                     poll
                 }
-                Err((failure, delay)) => {
+                Err(failure) => {
+                    let is_refusal = REFUSALS.iter().any(|reason| failure.reason == *reason);
                     written = None;
                     if reported.is_none_or(|at| at.elapsed() >= retry_delay) {
                         let message = format!("cannot synchronize {}: {}", self.name, failure.message);
                         output.print_failure(&Failure { message, ..failure });
                         reported = Some(Instant::now());
                     }
-                    delay
+                    if is_refusal { retry_delay } else { poll.min(retry_delay) }
                 }
             };
             sleep(delay).await;

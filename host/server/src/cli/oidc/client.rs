@@ -169,6 +169,9 @@ fn check_status(url: &Url, status: StatusCode) -> Result<(), Failure> {
     } else if status.is_server_error() {
         Err(Failure::new(reason::UNREACHABLE, format!("{url} responded with {status}"))
             .remedy("retry when the provider is available"))
+    } else if status == StatusCode::TOO_MANY_REQUESTS {
+        Err(Failure::new(reason::QUOTA_EXCEEDED, format!("{url} responded with {status}"))
+            .remedy("retry later; for `issuer sync --every`, lengthen --poll"))
     } else {
         let hint = if status.is_redirection() { ", and redirects are not followed" } else { "" };
         Err(unusable(url, format!("its status is {status}{hint}")))

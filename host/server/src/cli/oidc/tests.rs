@@ -33,6 +33,7 @@ async fn discovery_names_the_fault_of_each_unusable_provider() {
             "/page" => (200, "<html>".to_owned()),
             "/large" => (200, " ".repeat(KEY_SET_BYTES_MAX + 1)),
             "/moved" => (302, String::new()),
+            "/busy" => (429, String::new()),
             _ => (503, String::new()),
         };
         future::ready(Response::builder().status(status).header("location", "/good").body(body))
@@ -47,6 +48,7 @@ async fn discovery_names_the_fault_of_each_unusable_provider() {
         ("/page", "expected a JSON object"),
         ("/large", "it exceeds"),
         ("/moved", "redirects are not followed"),
+        ("/busy", "QUOTA_EXCEEDED"),
         ("/down", "UNREACHABLE"),
     ] {
         let failure = discover(path).await.expect_err(path).to_string();
