@@ -1,7 +1,7 @@
 //! Limits the request rate and the open streams of each end user on one node.
 
 use super::RateExceeded;
-use quorate_catalog::{User, limits::USER_REQUESTS_PER_SECOND_DEFAULT};
+use quorate_catalog::{Action, User, limits::USER_REQUESTS_PER_SECOND_DEFAULT};
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     sync::Arc,
@@ -14,6 +14,9 @@ const STREAMS_MAX_DEFAULT: u64 = 100;
 const USERS_TO_FILL_MIN: u64 = 10;
 /// An idle user may send the requests of this period at once.
 const BURST: Duration = Duration::from_secs(2);
+/// Once a user's request has been refused, live queries leave this part of the burst to other requests. Otherwise the
+/// retries of many live queries would take every free turn from a command.
+const RESERVE: Duration = Duration::from_millis(500);
 /// The maximum number of one issuer's users whose recent requests are tracked. Further users must wait.
 const ACTIVE_USERS_MAX: usize = 100_000;
 /// The shortest retry delay that is returned.
@@ -22,19 +25,27 @@ const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
 /// The usage of all end users, by issuer ID and subject, so that a new JWT does not reset it. Times are monotonic.
 #[derive(Debug, Default)]
 pub struct UserLimits {
-    /// When each user's token bucket is full again. Users with a full bucket need no entry.
-    full_at: BTreeMap<u64, BTreeMap<Arc<str>, Duration>>,
+    /// Users with a full bucket need no entry.
+    buckets: BTreeMap<u64, BTreeMap<Arc<str>, Bucket>>,
     next_sweep: Duration,
     streams: BTreeMap<(u64, Arc<str>), u64>,
 }
 
+/// A user's token bucket.
+#[derive(Debug, Default)]
+struct Bucket {
+    full_at: Duration,
+    /// Whether a request was refused since the bucket was last full.
+    has_refused: bool,
+}
+
 impl UserLimits {
     /// Counts one request, unless it exceeds the user's rate limit.
-    pub fn admit_request(&mut self, user: &User, now: Duration) -> Result<(), RateExceeded> {
+    pub fn admit_request(&mut self, user: &User, action: Action, now: Duration) -> Result<(), RateExceeded> {
         if now >= self.next_sweep {
             self.next_sweep = now + BURST;
-            self.full_at.retain(|_, users| {
-                users.retain(|_, full_at| *full_at > now);
+            self.buckets.retain(|_, users| {
+                users.retain(|_, bucket| bucket.full_at > now);
                 !users.is_empty()
             });
         }
@@ -43,25 +54,28 @@ impl UserLimits {
             max: user.requests_per_second_max.into(),
             retry_after: delay.max(RETRY_DELAY_MIN),
         };
-        let users = self.full_at.entry(user.issuer_id).or_default();
+        let users = self.buckets.entry(user.issuer_id).or_default();
         if users.len() >= ACTIVE_USERS_MAX && !users.contains_key(&user.subject) {
             return Err(exceeded(BURST));
         }
-        let full_at = users.entry(user.subject.clone()).or_default();
-        let debt = full_at.saturating_sub(now) + request_cost(user);
-        if debt > BURST {
-            return Err(exceeded(debt - BURST));
+        let bucket = users.entry(user.subject.clone()).or_default();
+        bucket.has_refused &= bucket.full_at > now;
+        let debt = bucket.full_at.saturating_sub(now) + request_cost(user);
+        let contended_max = if action == Action::LiveQuery { BURST.saturating_sub(RESERVE) } else { BURST };
+        if debt > BURST || (bucket.has_refused && debt > contended_max) {
+            bucket.has_refused = true;
+            return Err(exceeded(debt.saturating_sub(contended_max)));
         }
-        *full_at = now + debt;
+        bucket.full_at = now + debt;
         Ok(())
     }
 
     /// Takes back the count of an admitted request.
     pub fn refund_request(&mut self, user: &User) {
-        if let Some(full_at) =
-            self.full_at.get_mut(&user.issuer_id).and_then(|users| users.get_mut(&user.subject))
+        if let Some(bucket) =
+            self.buckets.get_mut(&user.issuer_id).and_then(|users| users.get_mut(&user.subject))
         {
-            *full_at = full_at.saturating_sub(request_cost(user));
+            bucket.full_at = bucket.full_at.saturating_sub(request_cost(user));
         }
     }
 
@@ -123,16 +137,32 @@ mod tests {
     #[test]
     fn each_user_has_a_rate_limit_and_idle_users_are_forgotten() {
         let (mut limits, ada, second) = (UserLimits::default(), user(1, "ada"), Duration::from_secs(1));
-        let mut admitted =
-            |user: &User, now| (0..50).filter(|_| limits.admit_request(user, now).is_ok()).count();
+        let mut admitted = |user: &User, now| {
+            (0..50).filter(|_| limits.admit_request(user, Action::Submit, now).is_ok()).count()
+        };
         for user in [&ada, &user(1, "bob"), &user(2, "ada")] {
             assert_eq!(admitted(user, Duration::ZERO), 10);
         }
         assert_eq!([1, 2].map(|seconds| admitted(&ada, second * seconds)), [5, 5]);
-        assert_eq!(limits.full_at.values().flatten().count(), 1);
-        assert_eq!(limits.admit_request(&ada, second * 2).unwrap_err().retry_after, second / 5);
+        assert_eq!(limits.buckets.values().flatten().count(), 1);
+        assert_eq!(
+            limits.admit_request(&ada, Action::Submit, second * 2).unwrap_err().retry_after,
+            second / 5
+        );
         limits.refund_request(&ada);
-        assert_eq!(limits.admit_request(&ada, second * 2), Ok(()));
+        assert_eq!(limits.admit_request(&ada, Action::Submit, second * 2), Ok(()));
+    }
+
+    #[test]
+    fn retrying_live_queries_leave_room_for_commands() {
+        let (mut limits, ada) = (UserLimits::default(), user(1, "ada"));
+        let mut admitted = |action, seconds| {
+            let now = Duration::from_secs(seconds);
+            (0..50).filter(|_| limits.admit_request(&ada, action, now).is_ok()).count()
+        };
+        assert_eq!([0, 1, 2].map(|seconds| admitted(Action::LiveQuery, seconds)), [10, 2, 5]);
+        assert_eq!(admitted(Action::Submit, 2), 3);
+        assert_eq!(admitted(Action::LiveQuery, 4), 10, "an idle user has the whole burst");
     }
 
     #[test]

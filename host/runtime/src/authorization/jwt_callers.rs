@@ -105,7 +105,7 @@ impl Authorizer {
     pub fn admit_user_request(&self, caller: &Caller, action: Action) -> Result<(), RequestError> {
         let Some(user) = self.metered_user(caller, action) else { return Ok(()) };
         lock(&self.user_limits)
-            .admit_request(&user, clock::monotonic())
+            .admit_request(&user, action, clock::monotonic())
             .map_err(RequestError::UserRateExceeded)
     }
 
