@@ -10,7 +10,10 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use futures::{SinkExt, StreamExt};
 use quorate_end_to_end::{plain_http::send_request, wait};
 use quorate_guests::Guest;
-use quorate_proto::{reason, v1::TokenRole};
+use quorate_proto::{
+    reason,
+    v1::{NodeStatusRequest, TokenRole, nodes_client::NodesClient},
+};
 use serde_json::{Value, json};
 use tokio::{net::TcpStream, time::timeout};
 use tokio_tungstenite::{
@@ -109,11 +112,17 @@ async fn one_socket_carries_many_queries_within_the_limits_of_streams() {
     assert_eq!(socket.next().await, Ok((1001, "b1".into())));
     socket.open(1002, PATH, "b").await;
     assert_eq!(socket.next().await, Ok((1002, reason::OVERLOADED.into())));
+    let alarms = async || {
+        let status = NodesClient::new(server.channel.clone()).status(NodeStatusRequest::default()).await;
+        status.expect("a status").into_inner().alarms.join("; ")
+    };
+    assert!(alarms().await.contains("watchers_max"));
 
     for id in 1..=MANY {
         socket.send(json!({ "type": "close", "id": id })).await;
     }
     wait_for_open_queries(&server, 1.0).await;
+    assert_eq!(alarms().await, "");
     let large: &str = format!("b{}", "é".repeat(20_000)).leak();
     server.submit(GROUP, "a2").await.expect("applied");
     server.submit(GROUP, large).await.expect("applied");

@@ -285,7 +285,9 @@ pub fn quota_conditions<'a>(
         ("plugin_memory_bytes", share.peak_resources.memory_bytes, quotas.per_node_max.memory_bytes),
     ];
     usage.into_iter().filter_map(move |(quota, used, max)| {
-        max.filter(|max| is_nearly_full(used, *max)).map(|max| Condition::Quota {
+        // End users never get the last watch, so they cannot reach 80% of a small quota.
+        let is_last_watch = |max: u64| quota == "watches" && used > 0 && used + 1 >= max;
+        max.filter(|max| is_nearly_full(used, *max) || is_last_watch(*max)).map(|max| Condition::Quota {
             tenant,
             quota,
             used,

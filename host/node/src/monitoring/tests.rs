@@ -71,6 +71,18 @@ fn causes_are_listed_before_their_effects_and_warnings_last() {
 }
 
 #[test]
+fn small_quota_on_watches_is_reported_once_it_refuses_end_users() {
+    let mut quotas = Quotas::default();
+    quotas.per_node_max.watches = Some(4);
+    let reported = |watches| {
+        let mut share = TenantShare::default();
+        share.peak_resources.watches = watches;
+        quota_conditions("a", &quotas, (0, 0), share).count()
+    };
+    assert_eq!([2, 3].map(reported), [0, 1]);
+}
+
+#[test]
 fn recovery_is_advised_only_after_quorum_loss_with_a_survivor() {
     let report_with = |run_state| ReplicaReport { run_state, ..ReplicaReport::default() };
     let (running, starting, failed) =

@@ -22,6 +22,7 @@ use crate::{
     cluster::{Cluster, JoinState},
     controller::ControllerHandle,
     health::StorageHealth,
+    quotas::TenantQuotas,
     replicas::ReplicaViews,
     requests::Requests,
     view::{NodeStatus, NodeView},
@@ -41,6 +42,7 @@ pub struct Nodes {
     pub(crate) views: Arc<ReplicaViews>,
     pub(crate) control: Arc<ControllerHandle>,
     pub(crate) health: Arc<StorageHealth>,
+    pub(crate) quotas: Arc<TenantQuotas>,
     pub(crate) certificates: Option<Arc<Certificates>>,
     pub(crate) connections_max: usize,
     pub(crate) catch_up: Arc<CatchUp>,
@@ -203,6 +205,11 @@ impl Nodes {
         if self.views.directory.is_state_damaged() {
             let alarm = "its state database is corrupt: check the disk, and restart the node while all others are \
                 healthy, to rebuild it";
+            alarms.push(alarm.to_owned());
+        }
+        if self.quotas.are_watches_nearly_full() {
+            let alarm = "its watches and live queries use at least 80% of watchers_max: raise that key, or spread the \
+                clients over more nodes";
             alarms.push(alarm.to_owned());
         }
         alarms

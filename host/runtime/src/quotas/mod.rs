@@ -20,7 +20,7 @@ use crate::{
 use management::ManagementLimiter;
 use quorate_catalog::CatalogState;
 use quorate_consensus::Role;
-use quorate_node::quotas::QuotaAllocator;
+use quorate_node::{monitoring::is_nearly_full, quotas::QuotaAllocator};
 use quorate_tls::ConnectionInfo;
 use quorate_transport::Background;
 use quorate_types::{GroupId, NodeId, PerNodeResources, TenantName, TenantShares, UsageByTenant};
@@ -152,6 +152,11 @@ impl TenantQuotas {
     #[must_use]
     pub fn stream_capacity(&self, tenant: &str) -> u64 {
         self.watches.capacity(self.per_node_max(tenant).watches)
+    }
+
+    /// Whether watches and live queries are about to exhaust this node's pool.
+    pub(crate) fn are_watches_nearly_full(&self) -> bool {
+        is_nearly_full(self.watches.total_held() as u64, self.watches.capacity(None))
     }
 
     /// Admits a live query, which counts as a watch. Its answers need no buffering, because reruns are batched.

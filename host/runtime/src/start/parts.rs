@@ -369,6 +369,7 @@ impl SharedHandles {
                 views: views.clone(),
                 control: control.clone(),
                 health: health.clone(),
+                quotas: quotas.clone(),
                 certificates: self.certificates.clone(),
                 connections_max: self.connections_max,
                 catch_up: Arc::new(CatchUp::new(
