@@ -5,6 +5,8 @@ import type { CallOptions } from "./options.js";
 
 /** With less time left, a retry would only turn a definite error into an unknown outcome. */
 const RETRY_MS_MIN = 100;
+/** How often a call whose deadline waits for a backlog checks it. */
+const BACKLOG_POLL_MS = 500;
 
 /** The deadline and cancellation that all requests of one library call share. */
 export class Call {
@@ -15,6 +17,8 @@ export class Call {
   readonly startedAtMs = Date.now();
   /** Whether the call ran out of time, as opposed to failing permanently. */
   expired = false;
+  /** A socket on which the response may be queued behind other data. Starting over would only add to that queue. */
+  queue: { readonly isBacklogged: boolean } | undefined;
   readonly #deadline: number;
   readonly #signals: (AbortSignal | undefined)[];
 
@@ -36,10 +40,12 @@ export class Call {
   /** Runs `work`, during which the deadline or a cancellation aborts `signal`. */
   async run<T>(work: (call: Call) => Promise<T>): Promise<T> {
     const unlink = link(this.signal, this.#signals);
-    const timer = setTimeout(() => {
+    const expire = (): void => {
+      if (this.queue?.isBacklogged) return void (timer = setTimeout(expire, BACKLOG_POLL_MS));
       this.expired = true;
       this.signal.abort(timedOut(this.timeoutMs));
-    }, this.remainingMs);
+    };
+    let timer = setTimeout(expire, this.remainingMs);
     try {
       this.signal.throwIfAborted();
       return await work(this);

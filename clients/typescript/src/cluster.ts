@@ -141,6 +141,7 @@ export class Cluster {
         if (!settled) {
           // A full stream applies backpressure. It releases its queue if the node is frozen.
           if ([...pending.keys()].some((attempt) => attempt.queuedOn?.accepted)) continue;
+          if (call.queue?.isBacklogged) continue;
           let mayStart = call.canRetry;
           for (const attempt of pending.keys()) {
             mayBatch = false;

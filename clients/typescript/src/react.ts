@@ -124,7 +124,10 @@ export function useLivePages<A extends Api, Q extends PagedQueryName<A>>(
   }, [result, loadMore]);
 }
 
-/** Tracks the runs of a function that submits commands, and optionally shows their effect at once. */
+/**
+ * Tracks the runs of a function that submits commands, and optionally shows their effect at once. Each run waits for
+ * the previous one, because concurrent commands can be applied in any order.
+ */
 export function useCommand<Args extends unknown[], Result>(
   command: (...args: Args) => Promise<Result>,
   { optimistic }: CommandOptions<Args> = {},
@@ -134,15 +137,25 @@ export function useCommand<Args extends unknown[], Result>(
   // `run` keeps its identity, and calls the functions of the latest render.
   const latest = useRef({ command, optimistic });
   useInsertionEffect(() => void (latest.current = { command, optimistic }));
+  /** Resolves when all runs have ended. It is unset while none is in progress, so that the next starts at once. */
+  const tail = useRef<Promise<void>>(undefined);
   const run = useCallback((...args: Args): Promise<Result> => {
     const { command, optimistic } = latest.current;
+    const previous = tail.current;
     setError(undefined);
     setRunning((count) => count + 1);
     const result = optimistically(
       (update) => optimistic?.(update, ...args),
-      () => command(...args),
+      () => previous?.then(() => command(...args)) ?? command(...args),
     );
-    void result.catch((error: unknown) => setError(error as Error)).finally(() => setRunning((count) => count - 1));
+    const ended = result
+      .catch((error: unknown) => setError(error as Error))
+      .finally(() => setRunning((count) => count - 1));
+    // A run whose optimistic function throws ends before the previous one.
+    const all = Promise.all([previous, ended]).then(() => {
+      if (tail.current === all) tail.current = undefined;
+    });
+    tail.current = all;
     return result;
   }, []);
   return useMemo(() => ({ run, pending: running > 0, error }), [run, running, error]);

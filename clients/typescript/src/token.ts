@@ -102,7 +102,11 @@ export class TokenCache {
     const renewal: Renewal = { token: load(source), startedMs: performance.now(), status: "loading" };
     this.#refused = undefined;
     renewal.token.then(
-      () => (renewal.status = "loaded"),
+      () => {
+        renewal.status = "loaded";
+        // A callback that is always slow would otherwise never provide a token.
+        if (!this.#current || this.#current.status === "loading") this.#current = renewal;
+      },
       (error: unknown) => this.#discard(renewal, error),
     );
     return renewal;

@@ -28,8 +28,8 @@ export function backoffMs(failures: number): number {
 }
 
 /** The backoff for obstacles that last seconds or longer. */
-export function slowBackoffMs(failures: number, limitMs: number): number {
-  return Math.min(SLOW_BACKOFF_MS_MIN * 2 ** failures, limitMs) * (0.5 + Math.random() / 2);
+export function slowBackoffMs(failures: number, limitMs: number, leastMs = 0): number {
+  return Math.min(Math.max(SLOW_BACKOFF_MS_MIN * 2 ** failures, leastMs), limitMs) * (0.5 + Math.random() / 2);
 }
 
 /** The delay for a key that is moving to another range. It does not grow, because a move takes only three commits. */

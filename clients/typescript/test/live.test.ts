@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { Client, type ClientOptions, type Group, type LiveItem, OutcomeUnknownError } from "quorate-client";
 import { Seats } from "../examples/booking/seats.js";
 import { type MockHttp, startMockHttp } from "./mock-http.js";
@@ -117,6 +118,30 @@ await test("a call that gives up does not disturb a renewal", LIMIT, async (t) =
   invocations[0]?.("jwt");
   (await node.next()).answer("x");
   await patient;
+});
+
+await test("the token of a slow callback is used when it arrives", LIMIT, async (t) => {
+  const invocations: ((token: string) => void)[] = [];
+  const token = () => new Promise<string>((resolve) => invocations.push(resolve));
+  const { node, group } = await connect(t, { token, timeoutMs: 50 });
+  while (invocations.length < 2) await assert.rejects(group.live("get").next());
+  invocations[0]?.("late");
+  await setImmediate();
+  const patient = group.live("get", { timeoutMs: 600_000 }).next();
+  assert.equal((await node.next()).answer("x").request.headers.authorization, "Bearer late");
+  await patient;
+});
+
+await test("many refused queries wait longer before their first retry", LIMIT, async (t) => {
+  const { node, client, group } = await connect(t);
+  const startedMs = performance.now();
+  const queries = Array.from({ length: 30 }, () => group.live("get", { onState: () => undefined }).next());
+  const requests = [];
+  while (requests.length < queries.length) requests.push(await node.next());
+  requests[0]?.refuse("PAUSED");
+  await node.next();
+  assert(performance.now() - startedMs >= 1_400);
+  await Promise.allSettled([client.close(), ...queries]);
 });
 
 await test("a token callback that hangs is invoked again after the client's timeout", LIMIT, async (t) => {

@@ -32,8 +32,9 @@ export interface Props {
 
 /** Everything that was rendered, even briefly, without consecutive repeats. */
 export const rendered: string[] = [];
-/** Starts a command that appends to the note, and ends it. */
-export const commands: { append: (text: string) => void; settle: (error?: Error) => void } = {
+/** Starts a command that appends to the note, and ends it. `started` joins the texts of all commands so far. */
+export const commands: { started: string; append: (text: string) => void; settle: (error?: Error) => void } = {
+  started: "",
   append: () => undefined,
   settle: () => undefined,
 };
@@ -41,7 +42,11 @@ export const commands: { append: (text: string) => void; settle: (error?: Error)
 function Note({ user, id }: Props): string {
   const { loading, value, error, connection } = useLive(clients[user], "get", id === undefined ? "skip" : { id });
   const append = useCommand<[string], undefined>(
-    () => new Promise((resolve, reject) => (commands.settle = (error) => (error ? reject(error) : resolve(undefined)))),
+    (text) =>
+      new Promise((resolve, reject) => {
+        commands.started += text;
+        commands.settle = (error) => (error ? reject(error) : resolve(undefined));
+      }),
     { optimistic: (update, text) => update.value(clients[user], "get", { id: id ?? 0n }).to((old) => old + text) },
   );
   commands.append = (text) => void append.run(text);

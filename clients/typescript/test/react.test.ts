@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
+import { EventEmitter, once } from "node:events";
 import { test, type TestContext } from "node:test";
+import type { WebSocketRoute } from "playwright-core";
 import { bundle, launch, skip } from "./chromium.js";
 import { type Exchange, startMockHttp } from "./mock-http.js";
 import type * as script from "./react-page.js";
@@ -9,12 +11,13 @@ declare const app: typeof script;
 
 const LIMIT = { skip, timeout: 180_000 };
 
-async function open(t: TestContext) {
+async function open(t: TestContext, onSocket?: (socket: WebSocketRoute) => void) {
   const node = await startMockHttp(t);
   const page = await (await launch(t)).newPage();
   page.setDefaultTimeout(0);
   const errors: Error[] = [];
   page.on("pageerror", (error) => errors.push(error));
+  if (onSocket) await page.routeWebSocket("**/v1/live", onSocket);
   await page.goto(`http://${node.address}`);
   // With a stopped clock, a slow machine cannot cause a second attempt.
   await page.clock.install({ time: 0 });
@@ -168,4 +171,46 @@ await test("an answer that may include a later command is held back, but not for
   const fifth = (await query(props)).answer('"xabc"');
   await shown("ada 1 XABCD, live, pending");
   await finish(first, second, fourth, fifth);
+});
+
+await test("the runs of a command take turns, also after a failure", LIMIT, async (t) => {
+  const { page, shown, query, render, finish } = await open(t);
+  const props = { user: "ada", id: 1n } as const;
+  const first = (await render(props)).answer('"a"');
+  await shown("ada 1 A, live");
+  const started = () => page.evaluate(() => app.commands.started);
+  await page.evaluate(() => ["b", "c"].forEach((text) => app.commands.append(text)));
+  await shown("ada 1 ABC, live, pending");
+  assert.equal(await started(), "b");
+  await page.evaluate(() => app.commands.settle(new Error("refused")));
+  await shown("ada 1 AC, live, pending");
+  assert.equal(await started(), "bc");
+  await page.evaluate(() => app.commands.settle());
+  await shown("ada 1 AC, live, refused");
+  await finish(first, await query(props));
+});
+
+await test("a first answer may outlast the timeout while it arrives", LIMIT, async (t) => {
+  const messages = new EventEmitter();
+  const sent: string[] = [];
+  const { page, shown, finish } = await open(t, (socket) => {
+    socket.send('{"type":"heartbeat","intervalMs":100000}\n');
+    socket.onMessage((text) => {
+      const { type } = JSON.parse(String(text)) as { type: string };
+      sent.push(type);
+      messages.emit(type, socket);
+    });
+  });
+  const opened = once(messages, "open");
+  await page.evaluate(() => app.render({ user: "ada", id: 1n }));
+  await shown("ada 1 loading, connecting");
+  const [socket] = (await opened) as [WebSocketRoute];
+  for (const character of `{"type":"answer","id":1,"answer":{"outcome":{"reply":"${btoa('"a"')}"}}}`) {
+    socket.send(character);
+    await page.clock.runFor(20_000);
+  }
+  assert.deepEqual(sent, ["token", "open"]);
+  socket.send("\n");
+  await shown("ada 1 A, live");
+  await finish();
 });

@@ -20,6 +20,8 @@ import type { Lane } from "./sockets.js";
 const RECONNECT_REASONS = new Set(["QUOTA_EXCEEDED", "TOKEN_MISSING"]);
 /** With this delay, a user's 100 refused queries stay below the default limit on the user's requests. */
 const REFUSAL_DELAY_MS_MAX = 10_000;
+/** The first delay after a refusal grows by this for each waiting query, so that they stay below that limit from the start. */
+const REFUSAL_DELAY_MS_PER_QUERY = 100;
 /** A connection that has lasted this long resets the backoff. */
 const STABLE_MS = 2_000;
 /** A node accepts socket messages of 32 KiB. This leaves room for the other fields. */
@@ -140,12 +142,14 @@ export class LiveQuery {
       } catch (error) {
         const passes = call.expired || mayPass(error) || this.#keyHasMoved(error);
         if (!(error instanceof QuorateError) || !(this.#options.onState ?? (isReconnect && passes))) throw error;
-        const { tokens } = this.#cluster;
+        const { tokens, monitor } = this.#cluster;
         const isSignedOut = tokens.isSignedOut || (isTokenError(error) && !tokens.isRenewable);
         this.#report(isSignedOut ? "signed-out" : isReconnect ? "reconnecting" : "connecting", error);
         // Renewals have a backoff of their own.
         const isQuick = isTransient(error) || this.#keyHasMoved(error) || (isTokenError(error) && tokens.isRenewable);
-        delayMs = isQuick ? backoffMs(this.#failures++) : slowBackoffMs(refusals++, REFUSAL_DELAY_MS_MAX);
+        delayMs = isQuick
+          ? backoffMs(this.#failures++)
+          : slowBackoffMs(refusals++, REFUSAL_DELAY_MS_MAX, monitor.waiting * REFUSAL_DELAY_MS_PER_QUERY);
         delayMs += retryAfterMs(error);
       }
     }
@@ -180,8 +184,11 @@ export class LiveQuery {
         if (!blamesNode(error)) this.#tried.delete(lane);
         throw error;
       };
+      // Without a callback, the caller relies on the deadline.
+      if (this.#options.onState) call.queue = socket;
       const connection = await socket
         ?.open({ path, request: toBase64(body) }, token, call, attempt.signal)
+        .finally(() => call.queue === socket && (call.queue = undefined))
         .catch(rethrow);
       if (connection) {
         this.#tried = new WeakSet([lane]);

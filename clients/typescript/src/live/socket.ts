@@ -77,6 +77,8 @@ export class LiveSocket {
   #lastId = 0;
   #token = "";
   #unread = "";
+  /** When a message last ended within a line, which means that the node had more to send. */
+  #backlogMs = -Infinity;
   /** Whether the node sends its first heartbeat before the socket closes. */
   readonly greeted = new Promise<boolean>((resolve) => (this.#greet = resolve));
 
@@ -98,6 +100,10 @@ export class LiveSocket {
 
   get isFull(): boolean {
     return this.#queries.size >= QUERIES_MAX;
+  }
+
+  get isBacklogged(): boolean {
+    return performance.now() - this.#backlogMs < this.#silenceMs;
   }
 
   /** Opens a query, and waits for its first answer. */
@@ -161,6 +167,7 @@ export class LiveSocket {
       const lines = text.split("\n");
       lines[0] = this.#unread + (lines[0] ?? "");
       this.#unread = lines.pop() ?? "";
+      if (this.#unread) this.#backlogMs = performance.now();
       if (this.#unread.length > MESSAGE_CHARACTERS_MAX) throw new Error("the node sent a line that is too long");
       for (const line of lines) this.#handle(JSON.parse(line) as Line);
       this.#expectMessage();
