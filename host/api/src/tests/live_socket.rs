@@ -127,7 +127,7 @@ async fn one_socket_carries_many_queries_within_the_limits_of_streams() {
     server.submit(GROUP, "a2").await.expect("applied");
     server.submit(GROUP, large).await.expect("applied");
     assert_eq!(socket.next().await, Ok((1001, large.to_owned())));
-    assert_eq!(socket.largest_message_bytes, 16 * 1024);
+    assert_eq!(socket.largest_message_bytes, 4 * 1024);
 
     server.stop.cancel();
     let ends = [Err("the node is shutting down".into()), Ok((1001, reason::SHUTTING_DOWN.into()))];

@@ -1,7 +1,8 @@
 //! Writes the node's side of a live socket: one line of JSON for each event.
 //!
 //! A WebSocket message may hold several lines, or part of one. Browsers deliver only whole messages, so a large answer
-//! in one message would look like a silent node on a slow link.
+//! in one message would look like a silent node on a slow link. A message that ends within a line also tells the client
+//! that more data is on its way.
 //!
 //! The kernel and proxies can buffer minutes of data for such a link, during which answers would grow old. Each ping
 //! therefore carries the number of bytes sent so far, and the node waits while too many are not confirmed by a pong. The
@@ -21,13 +22,15 @@ use tokio::{
 };
 use tokio_tungstenite::tungstenite::Message;
 
-/// The maximum size of a WebSocket message from the node.
-const CHUNK_BYTES_MAX: usize = 16 * 1024;
+/// The maximum size of a WebSocket message from the node. A link with 2 KiB per second carries one per heartbeat.
+const CHUNK_BYTES_MAX: usize = 4 * 1024;
+/// Queued lines share a write, up to this size. A ping follows each such amount.
+const BATCH_BYTES: usize = 16 * 1024;
 /// The most data that the client has not confirmed. It allows over a megabyte per second with a round trip of 100 ms.
 const WINDOW_BYTES: u64 = 128 * 1024;
-/// The queue has room for one chunk, or one longer line. Short lines in it share a write.
+/// The queue has room for one batch, or one longer line.
 const QUEUE_SLOTS: usize = 16;
-const SLOT_BYTES: usize = CHUNK_BYTES_MAX / QUEUE_SLOTS;
+const SLOT_BYTES: usize = BATCH_BYTES / QUEUE_SLOTS;
 
 /// Queues lines for a [`Writer`].
 pub(super) struct Output {
@@ -92,7 +95,7 @@ impl Writer {
                 }
                 Some(line) = self.lines.recv() => line,
             };
-            while text.len() < CHUNK_BYTES_MAX
+            while text.len() < BATCH_BYTES
                 && let Ok(line) = self.lines.try_recv()
             {
                 text.push_str(&line);
@@ -103,7 +106,7 @@ impl Writer {
                 (chunk, rest) = rest.split_at(rest.floor_char_boundary(CHUNK_BYTES_MAX));
                 sink.feed(Message::text(chunk)).await?;
                 sent_bytes += chunk.len() as u64;
-                if sent_bytes - pinged_bytes >= CHUNK_BYTES_MAX as u64 {
+                if sent_bytes - pinged_bytes >= BATCH_BYTES as u64 {
                     sink.send(ping(sent_bytes)).await?;
                     pinged_bytes = sent_bytes;
                     // The sender lives as long as this writer runs.
