@@ -3,7 +3,7 @@
 //! The texts never quote a plugin, because operators may not see tenants' data.
 
 use super::{FailedMessages, HealthIssue, group_problems::group_problem, is_nearly_full};
-use crate::quotas::low_watermark;
+use crate::quotas::{low_watermark, streams_for_users};
 use quorate_catalog::{BackupScope, IssuerName, Quotas};
 use quorate_proto::v1;
 use quorate_types::{GroupName, Level, MachineKind, NodeId, TenantShare};
@@ -194,6 +194,10 @@ fn excluded_node(node: NodeId, is_reachable: bool) -> Problem {
     )
 }
 
+fn refuses_users(quota: &str, used: u64, max: u64) -> bool {
+    quota == "watches" && used > 0 && used >= streams_for_users(max)
+}
+
 fn quota_problem(
     tenant: &str,
     quota: &str,
@@ -203,7 +207,9 @@ fn quota_problem(
 ) -> Problem {
     let state = if is_full || used >= max { "has reached" } else { "is close to" };
     let group = largest.map(|name| format!(" Its largest group is {name}.")).unwrap_or_default();
-    let text = format!("Tenant {tenant} {state} its {quota} quota ({used} of {max}).{group}");
+    let users =
+        if refuses_users(quota, used, max) { " New live queries of end users are refused." } else { "" };
+    let text = format!("Tenant {tenant} {state} its {quota} quota ({used} of {max}).{group}{users}");
     let (option, raised) = (quota.replace('_', "-"), used.max(max).saturating_mul(2).max(1));
     let target = if is_full { format!(" to {}", low_watermark(max)) } else { String::new() };
     let remedy = format!(
@@ -267,7 +273,7 @@ fn overdue_backup(scope: &BackupScope) -> Problem {
     Problem { tenant: scope.tenant().map(str::to_owned), ..problem }
 }
 
-/// Returns a condition for each quota of which a tenant uses at least 80%.
+/// Returns a condition for each quota of which a tenant uses at least 80%, or which refuses its end users.
 pub fn quota_conditions<'a>(
     tenant: &'a str,
     quotas: &Quotas,
@@ -285,17 +291,17 @@ pub fn quota_conditions<'a>(
         ("plugin_memory_bytes", share.peak_resources.memory_bytes, quotas.per_node_max.memory_bytes),
     ];
     usage.into_iter().filter_map(move |(quota, used, max)| {
-        // End users never get the last watch, so they cannot reach 80% of a small quota.
-        let is_last_watch = |max: u64| quota == "watches" && used > 0 && used + 1 >= max;
-        max.filter(|max| is_nearly_full(used, *max) || is_last_watch(*max)).map(|max| Condition::Quota {
-            tenant,
-            quota,
-            used,
-            max,
-            is_full: share.stored.is_full
-                && matches!(quota, "stored_bytes" | "plugin_memory_bytes")
-                && used > low_watermark(max),
-            largest: None,
+        max.filter(|max| is_nearly_full(used, *max) || refuses_users(quota, used, *max)).map(|max| {
+            Condition::Quota {
+                tenant,
+                quota,
+                used,
+                max,
+                is_full: share.stored.is_full
+                    && matches!(quota, "stored_bytes" | "plugin_memory_bytes")
+                    && used > low_watermark(max),
+                largest: None,
+            }
         })
     })
 }

@@ -77,9 +77,10 @@ fn small_quota_on_watches_is_reported_once_it_refuses_end_users() {
     let reported = |watches| {
         let mut share = TenantShare::default();
         share.peak_resources.watches = watches;
-        quota_conditions("a", &quotas, (0, 0), share).count()
+        Some(quota_conditions("a", &quotas, (0, 0), share).next()?.problem()?.text)
     };
-    assert_eq!([2, 3].map(reported), [0, 1]);
+    let text = "Tenant a is close to its watches quota (3 of 4). New live queries of end users are refused.";
+    assert_eq!([2, 3].map(reported), [None, Some(text.to_owned())]);
 }
 
 #[test]

@@ -30,4 +30,4 @@ pub use meter::{Meter, RateExceeded};
 pub use throttling::{Load, update_throttling};
 pub use token_bucket::Traffic;
 pub use user_budgets::{Lane, RequestKind, UserRequest};
-pub use users::UserLimits;
+pub use users::{UserLimits, streams_for_users};

@@ -17,6 +17,10 @@ const BURST: Duration = Duration::from_secs(2);
 /// Once a user's request has been refused, live queries leave this part of the burst to other requests. Otherwise the
 /// retries of many live queries would take every free turn from a command.
 const RESERVE: Duration = Duration::from_millis(500);
+/// Live queries still compete for one in this many turns, so that steady commands cannot shut them out.
+const QUERY_TURNS_DIVISOR: u32 = 4;
+/// One in this many of a tenant's or a node's streams is not available to end users.
+const STREAM_RESERVE_DIVISOR: u64 = 10;
 /// The maximum number of one issuer's users whose recent requests are tracked. Further users must wait.
 const ACTIVE_USERS_MAX: usize = 100_000;
 /// The shortest retry delay that is returned.
@@ -37,6 +41,8 @@ struct Bucket {
     full_at: Duration,
     /// Whether a request was refused since the bucket was last full.
     has_refused: bool,
+    /// When a live query may next use the reserve.
+    query_turn_at: Duration,
 }
 
 impl UserLimits {
@@ -61,10 +67,15 @@ impl UserLimits {
         let bucket = users.entry(user.subject.clone()).or_default();
         bucket.has_refused &= bucket.full_at > now;
         let debt = bucket.full_at.saturating_sub(now) + request_cost(user);
-        let contended_max = if action == Action::LiveQuery { BURST.saturating_sub(RESERVE) } else { BURST };
-        if debt > BURST || (bucket.has_refused && debt > contended_max) {
+        let is_query = action == Action::LiveQuery;
+        let gives_way = is_query && bucket.has_refused && now < bucket.query_turn_at;
+        let debt_max = if gives_way { BURST.saturating_sub(RESERVE) } else { BURST };
+        if debt > debt_max {
             bucket.has_refused = true;
-            return Err(exceeded(debt.saturating_sub(contended_max)));
+            return Err(exceeded(debt - debt_max));
+        }
+        if is_query {
+            bucket.query_turn_at = now + request_cost(user) * QUERY_TURNS_DIVISOR;
         }
         bucket.full_at = now + debt;
         Ok(())
@@ -101,6 +112,12 @@ impl UserLimits {
             Entry::Vacant(_) => {}
         }
     }
+}
+
+/// Returns how many of `max` streams all end users together may have. The others remain for callers with tokens.
+#[must_use]
+pub fn streams_for_users(max: u64) -> u64 {
+    max - max.div_ceil(STREAM_RESERVE_DIVISOR)
 }
 
 fn streams_max(user: &User, capacity: u64) -> u64 {
@@ -163,6 +180,17 @@ mod tests {
         assert_eq!([0, 1, 2].map(|seconds| admitted(Action::LiveQuery, seconds)), [10, 2, 5]);
         assert_eq!(admitted(Action::Submit, 2), 3);
         assert_eq!(admitted(Action::LiveQuery, 4), 10, "an idle user has the whole burst");
+    }
+
+    #[test]
+    fn steady_commands_leave_turns_for_live_queries() {
+        let (mut limits, ada) = (UserLimits::default(), user(1, "ada"));
+        let mut queries = 0;
+        for now in (0..=40).map(|turn| request_cost(&ada) * turn) {
+            queries += u32::from(limits.admit_request(&ada, Action::LiveQuery, now).is_ok());
+            while limits.admit_request(&ada, Action::Submit, now).is_ok() {}
+        }
+        assert_eq!(queries, 11);
     }
 
     #[test]

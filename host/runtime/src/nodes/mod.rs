@@ -208,8 +208,8 @@ impl Nodes {
             alarms.push(alarm.to_owned());
         }
         if self.quotas.are_watches_nearly_full() {
-            let alarm = "its watches and live queries use at least 80% of watchers_max: raise that key, or spread the \
-                clients over more nodes";
+            let alarm = "its watches and live queries use at least 80% of watchers_max, and end users are refused \
+                from 90% on: raise that key, or spread the clients over more nodes";
             alarms.push(alarm.to_owned());
         }
         alarms

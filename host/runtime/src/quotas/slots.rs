@@ -1,6 +1,7 @@
 //! Limits the per-node resources that tenants may hold indefinitely, such as watches and connections.
 
 use crate::RequestError;
+use quorate_node::quotas::streams_for_users;
 use quorate_types::shares::SharedCapacity;
 use std::{
     collections::BTreeMap,
@@ -9,9 +10,6 @@ use std::{
         atomic::{AtomicUsize, Ordering},
     },
 };
-
-/// One in this many slots is not available to end users.
-const RESERVE_DIVISOR: usize = 10;
 
 /// The slots for one kind of resource, such as watches, shared by all tenants.
 #[derive(Debug)]
@@ -85,9 +83,7 @@ impl SlotPool {
         quota: Option<u64>,
     ) -> Result<SlotGuard, RequestError> {
         let slot = self.acquire(tenant, quota)?;
-        if let Some(max) =
-            quota.filter(|max| to_u64(slot.ordinal) > max - max.div_ceil(to_u64(RESERVE_DIVISOR)))
-        {
+        if let Some(max) = quota.filter(|max| to_u64(slot.ordinal) > streams_for_users(*max)) {
             let quota = self.quota_name.to_owned();
             let detail = format!(
                 "the rest of tenant {tenant}'s per-node quota of {max} for {quota} is reserved for tokens"
@@ -95,7 +91,7 @@ impl SlotPool {
             return Err(RequestError::QuotaExceeded { quota, max: Some(max), detail });
         }
         let max = self.max.load(Ordering::Relaxed);
-        let unreserved = max - max.div_ceil(RESERVE_DIVISOR);
+        let unreserved = usize::try_from(streams_for_users(to_u64(max))).unwrap_or(max);
         let has_room =
             self.total_held() <= unreserved || self.usage().is_below_fair_share(tenant, unreserved);
         if has_room { Ok(slot) } else { Err(RequestError::Overloaded { queue: self.name }) }

@@ -217,7 +217,7 @@ impl Target<'_> {
                         output.print_failure(&Failure { message, ..failure });
                         reported = Some(Instant::now());
                     }
-                    if is_refusal { retry_delay } else { poll.min(retry_delay) }
+                    if is_refusal { retry_delay.max(poll) } else { poll.min(retry_delay) }
                 }
             };
             sleep(delay).await;
