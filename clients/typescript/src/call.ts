@@ -17,8 +17,8 @@ export class Call {
   readonly startedAtMs = Date.now();
   /** Whether the call ran out of time, as opposed to failing permanently. */
   expired = false;
-  /** A socket on which the response may be queued behind other data. Starting over would only add to that queue. */
-  queue: { readonly isBacklogged: boolean } | undefined;
+  /** The sockets on which attempts wait for a response. */
+  queues: readonly { readonly isBacklogged: boolean }[] = [];
   readonly #deadline: number;
   readonly #signals: (AbortSignal | undefined)[];
 
@@ -37,11 +37,16 @@ export class Call {
     return this.remainingMs >= RETRY_MS_MIN;
   }
 
+  /** Whether a response may be queued behind other data. Starting over would only add to that queue. */
+  get isQueued(): boolean {
+    return this.queues.some((queue) => queue.isBacklogged);
+  }
+
   /** Runs `work`, during which the deadline or a cancellation aborts `signal`. */
   async run<T>(work: (call: Call) => Promise<T>): Promise<T> {
     const unlink = link(this.signal, this.#signals);
     const expire = (): void => {
-      if (this.queue?.isBacklogged) return void (timer = setTimeout(expire, BACKLOG_POLL_MS));
+      if (this.isQueued) return void (timer = setTimeout(expire, BACKLOG_POLL_MS));
       this.expired = true;
       this.signal.abort(timedOut(this.timeoutMs));
     };

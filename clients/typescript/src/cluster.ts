@@ -50,6 +50,8 @@ export class Cluster {
   readonly closed: AbortSignal;
   /** Whether a node has identified the caller as an end user, who has no sessions, range maps or `Batch` streams. */
   isUser = false;
+  /** The number of live queries that have no connection. */
+  connectingQueries = 0;
   readonly #origins: string[];
   readonly #timeoutMs: number;
   readonly #watchesMax: number;
@@ -141,7 +143,7 @@ export class Cluster {
         if (!settled) {
           // A full stream applies backpressure. It releases its queue if the node is frozen.
           if ([...pending.keys()].some((attempt) => attempt.queuedOn?.accepted)) continue;
-          if (call.queue?.isBacklogged) continue;
+          if (call.isQueued) continue;
           let mayStart = call.canRetry;
           for (const attempt of pending.keys()) {
             mayBatch = false;

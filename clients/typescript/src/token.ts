@@ -51,6 +51,8 @@ export class TokenCache {
   #failures = 0;
   #lastFailure: unknown;
   #nextRenewalMs = 0;
+  /** When the newest of the invocations that have returned or thrown began. */
+  #newestResultMs = -Infinity;
 
   constructor(source: TokenSource | undefined, callbackMs: number) {
     this.#source = source;
@@ -101,13 +103,18 @@ export class TokenCache {
   #renew(source: TokenSource): Renewal {
     const renewal: Renewal = { token: load(source), startedMs: performance.now(), status: "loading" };
     this.#refused = undefined;
+    const recordResult = (): void => void (this.#newestResultMs = Math.max(this.#newestResultMs, renewal.startedMs));
     renewal.token.then(
       () => {
         renewal.status = "loaded";
+        recordResult();
         // A callback that is always slow would otherwise never provide a token.
-        if (!this.#current || this.#current.status === "loading") this.#current = renewal;
+        if (renewal.startedMs === this.#newestResultMs && this.#current?.status !== "accepted") this.#current = renewal;
       },
-      (error: unknown) => this.#discard(renewal, error),
+      (error: unknown) => {
+        recordResult();
+        this.#discard(renewal, error);
+      },
     );
     return renewal;
   }

@@ -132,6 +132,18 @@ await test("the token of a slow callback is used when it arrives", LIMIT, async 
   await patient;
 });
 
+await test("a late token does not undo a sign-out", LIMIT, async (t) => {
+  const invocations: ((token: string) => void)[] = [];
+  const token = () => (invocations.length > 0 ? "" : new Promise<string>((resolve) => invocations.push(resolve)));
+  const { group } = await connect(t, { token, timeoutMs: 50 });
+  const signedOut = () => assert.rejects(group.live("get", { timeoutMs: 600_000 }).next(), { reason: "TOKEN_MISSING" });
+  await assert.rejects(group.live("get").next(), { reason: "DEADLINE_EXCEEDED" });
+  await signedOut();
+  invocations[0]?.("late");
+  await setImmediate();
+  await signedOut();
+});
+
 await test("many refused queries wait longer before their first retry", LIMIT, async (t) => {
   const { node, client, group } = await connect(t);
   const startedMs = performance.now();

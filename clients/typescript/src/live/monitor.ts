@@ -15,11 +15,6 @@ export class ConnectionMonitor {
     return PRECEDENCE.find((state) => states.has(state)) ?? "idle";
   }
 
-  /** The number of queries that wait for an answer. */
-  get waiting(): number {
-    return [...this.#states.values()].filter((state) => state !== "live").length;
-  }
-
   /** Records a query's state. `idle` removes the query. */
   set(query: object, state: ConnectionState): void {
     if (state === "idle") this.#states.delete(query);

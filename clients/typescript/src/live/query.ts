@@ -20,7 +20,7 @@ import type { Lane } from "./sockets.js";
 const RECONNECT_REASONS = new Set(["QUOTA_EXCEEDED", "TOKEN_MISSING"]);
 /** With this delay, a user's 100 refused queries stay below the default limit on the user's requests. */
 const REFUSAL_DELAY_MS_MAX = 10_000;
-/** The first delay after a refusal grows by this for each waiting query, so that they stay below that limit from the start. */
+/** A delay after a refusal is at least this for each unconnected query, or the first retries would exceed that limit. */
 const REFUSAL_DELAY_MS_PER_QUERY = 100;
 /** A connection that has lasted this long resets the backoff. */
 const STABLE_MS = 2_000;
@@ -95,7 +95,10 @@ export class LiveQuery {
     try {
       this.#report("connecting");
       for (let ending: unknown; ;) {
-        connection = await this.#connect(connection !== undefined, ending);
+        this.#cluster.connectingQueries++;
+        connection = await this.#connect(connection !== undefined, ending).finally(
+          () => this.#cluster.connectingQueries--,
+        );
         this.#report("live");
         if (this.#options.isHook) previous = undefined;
         let answer: Received | Error = connection.first;
@@ -142,14 +145,14 @@ export class LiveQuery {
       } catch (error) {
         const passes = call.expired || mayPass(error) || this.#keyHasMoved(error);
         if (!(error instanceof QuorateError) || !(this.#options.onState ?? (isReconnect && passes))) throw error;
-        const { tokens, monitor } = this.#cluster;
+        const { tokens, connectingQueries } = this.#cluster;
         const isSignedOut = tokens.isSignedOut || (isTokenError(error) && !tokens.isRenewable);
         this.#report(isSignedOut ? "signed-out" : isReconnect ? "reconnecting" : "connecting", error);
         // Renewals have a backoff of their own.
         const isQuick = isTransient(error) || this.#keyHasMoved(error) || (isTokenError(error) && tokens.isRenewable);
         delayMs = isQuick
           ? backoffMs(this.#failures++)
-          : slowBackoffMs(refusals++, REFUSAL_DELAY_MS_MAX, monitor.waiting * REFUSAL_DELAY_MS_PER_QUERY);
+          : slowBackoffMs(refusals++, REFUSAL_DELAY_MS_MAX, connectingQueries * REFUSAL_DELAY_MS_PER_QUERY);
         delayMs += retryAfterMs(error);
       }
     }
@@ -185,10 +188,10 @@ export class LiveQuery {
         throw error;
       };
       // Without a callback, the caller relies on the deadline.
-      if (this.#options.onState) call.queue = socket;
+      if (socket && this.#options.onState) call.queues = [...call.queues, socket];
       const connection = await socket
         ?.open({ path, request: toBase64(body) }, token, call, attempt.signal)
-        .finally(() => call.queue === socket && (call.queue = undefined))
+        .finally(() => (call.queues = call.queues.filter((queue) => queue !== socket)))
         .catch(rethrow);
       if (connection) {
         this.#tried = new WeakSet([lane]);
