@@ -3,13 +3,14 @@
 use crate::{
     ChangeMembersRequest, Client, ClientError, CreateGroupRequest, DescribeGroupResponse, Group,
     PlacementNote, SnapshotGroupResponse, TransferGroupResponse, attempt::Attempt,
-    connections::normalize_address, retry::RetryPolicy,
+    attempt_error::AttemptError, connections::normalize_address, retry::RetryPolicy,
 };
 use quorate_proto::v1::{
-    CancelUpgradeRequest, CheckpointMode, CreateGroupResponse, DescribeGroupRequest, ListGroupsRequest,
-    ReconfigureGroupRequest, ReconfigureGroupResponse, RollbackGroupRequest, SetCheckpointsRequest,
-    SetPoisonPolicyRequest, SetPriorityRequest, SnapshotGroupRequest, TransferGroupRequest,
-    UnfreezeGroupRequest, UpgradeGroupRequest, VerifyUpgradeRequest, VerifyUpgradeResponse,
+    CancelUpgradeRequest, CheckRowsRequest, CheckRowsResponse, CheckpointMode, CreateGroupResponse,
+    DescribeGroupRequest, ListGroupsRequest, ReconfigureGroupRequest, ReconfigureGroupResponse,
+    RollbackGroupRequest, SetCheckpointsRequest, SetPoisonPolicyRequest, SetPriorityRequest,
+    SnapshotGroupRequest, TransferGroupRequest, UnfreezeGroupRequest, UpgradeGroupRequest,
+    VerifyUpgradeRequest, VerifyUpgradeResponse,
 };
 
 /// The number of items that a list call requests per page.
@@ -221,6 +222,25 @@ impl Client {
             let (name, plugin) = (name.to_owned(), plugin.to_owned());
             let request = attempt.request(VerifyUpgradeRequest { name, plugin });
             async move { attempt.groups().verify_upgrade(request).await }
+        };
+        Ok(self.call(self.leader_call(name, RetryPolicy::Idempotent), run).await?.into_inner())
+    }
+
+    /// Checks the stored rows of a typed plugin against a published version, after a trial of its migration. `name` is an
+    /// unsharded group or one range. Nothing is changed.
+    ///
+    /// # Errors
+    /// Fails if the check could not be run, and with `NOT_FINALIZED` if the node's release lacks it.
+    pub async fn check_rows(&self, name: &str, plugin: &str) -> Result<CheckRowsResponse, ClientError> {
+        let run = |attempt: Attempt| {
+            let request =
+                attempt.request(CheckRowsRequest { name: name.to_owned(), plugin: plugin.to_owned() });
+            async move {
+                let response = attempt.groups().check_rows(request).await;
+                response.map_err(|status| {
+                    AttemptError::from_feature_status(attempt.address(), &status, "checking rows")
+                })
+            }
         };
         Ok(self.call(self.leader_call(name, RetryPolicy::Idempotent), run).await?.into_inner())
     }

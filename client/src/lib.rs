@@ -116,14 +116,14 @@ pub use quorate_proto::v1;
 /// A type re-exported unchanged from the gRPC API.
 pub use quorate_proto::v1::{
     AuditRecord, BreakingChange, CatchUpResponse, ChangeMembersRequest, ChangeTenantRequest,
-    ClusterVersionResponse, CreateGroupRequest, CreateTokenRequest, CreateTokenResponse,
+    CheckRowsResponse, ClusterVersionResponse, CreateGroupRequest, CreateTokenRequest, CreateTokenResponse,
     DescribeGroupResponse, Event, ExecutionCount, FinalizationBlocker, FinalizeClusterResponse,
     GetSecurityResponse, Group, GroupLimits, LeaderSeen, LimitMax, ListNodesResponse, MachineKind, Member,
     MemberRole, MemberSet, MemberStatus, MembersChange, NamespaceGrant, Node, NodeStatusResponse, NodeUse,
     Plugin, Position, Quotas, ReconfigureGroupRequest, ReconfigureGroupResponse, RecoverGroupResponse,
-    Refusal, ReplicaRole, ReplicaState, ReplicaStatus, SecurityStep, SettingsChange, SnapshotGroupResponse,
-    Tenant, Token, TokenRole, TransferGroupResponse, TrapKind, UnnamedClient, Upgrade, UpgradeDifference,
-    UpgradeOutcome, VerifyUpgradeResponse,
+    Refusal, ReplicaRole, ReplicaState, ReplicaStatus, RowProblem, RowProblemKind, SecurityStep,
+    SettingsChange, SnapshotGroupResponse, Tenant, Token, TokenRole, TransferGroupResponse, TrapKind,
+    UnnamedClient, Upgrade, UpgradeDifference, UpgradeOutcome, VerifyUpgradeResponse,
 };
 /// A type of the backup and import calls, re-exported unchanged from the gRPC API.
 pub use quorate_proto::v1::{

@@ -21,6 +21,67 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// What a version would do with some stored rows.
+type RowProblemKind int32
+
+const (
+	// Never sent.
+	RowProblemKind_ROW_PROBLEM_KIND_UNSPECIFIED RowProblemKind = 0
+	// Reading the row would trap.
+	RowProblemKind_ROW_PROBLEM_KIND_MISFIT RowProblemKind = 1
+	// The version has no such table.
+	RowProblemKind_ROW_PROBLEM_KIND_LEFT_BEHIND RowProblemKind = 2
+	// The row lacks an indexed field that has a default, so the index would omit it.
+	RowProblemKind_ROW_PROBLEM_KIND_UNINDEXED RowProblemKind = 3
+	// The version would drop a field when it writes the row again.
+	RowProblemKind_ROW_PROBLEM_KIND_UNKNOWN_FIELD RowProblemKind = 4
+)
+
+// Enum value maps for RowProblemKind.
+var (
+	RowProblemKind_name = map[int32]string{
+		0: "ROW_PROBLEM_KIND_UNSPECIFIED",
+		1: "ROW_PROBLEM_KIND_MISFIT",
+		2: "ROW_PROBLEM_KIND_LEFT_BEHIND",
+		3: "ROW_PROBLEM_KIND_UNINDEXED",
+		4: "ROW_PROBLEM_KIND_UNKNOWN_FIELD",
+	}
+	RowProblemKind_value = map[string]int32{
+		"ROW_PROBLEM_KIND_UNSPECIFIED":   0,
+		"ROW_PROBLEM_KIND_MISFIT":        1,
+		"ROW_PROBLEM_KIND_LEFT_BEHIND":   2,
+		"ROW_PROBLEM_KIND_UNINDEXED":     3,
+		"ROW_PROBLEM_KIND_UNKNOWN_FIELD": 4,
+	}
+)
+
+func (x RowProblemKind) Enum() *RowProblemKind {
+	p := new(RowProblemKind)
+	*p = x
+	return p
+}
+
+func (x RowProblemKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RowProblemKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_quorate_v1_groups_proto_enumTypes[0].Descriptor()
+}
+
+func (RowProblemKind) Type() protoreflect.EnumType {
+	return &file_quorate_v1_groups_proto_enumTypes[0]
+}
+
+func (x RowProblemKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RowProblemKind.Descriptor instead.
+func (RowProblemKind) EnumDescriptor() ([]byte, []int) {
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{0}
+}
+
 // The phase of a group's life.
 type GroupPhase int32
 
@@ -58,11 +119,11 @@ func (x GroupPhase) String() string {
 }
 
 func (GroupPhase) Descriptor() protoreflect.EnumDescriptor {
-	return file_quorate_v1_groups_proto_enumTypes[0].Descriptor()
+	return file_quorate_v1_groups_proto_enumTypes[1].Descriptor()
 }
 
 func (GroupPhase) Type() protoreflect.EnumType {
-	return &file_quorate_v1_groups_proto_enumTypes[0]
+	return &file_quorate_v1_groups_proto_enumTypes[1]
 }
 
 func (x GroupPhase) Number() protoreflect.EnumNumber {
@@ -71,7 +132,7 @@ func (x GroupPhase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use GroupPhase.Descriptor instead.
 func (GroupPhase) EnumDescriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{0}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{1}
 }
 
 // The kind of replica problem that needs an operator's attention.
@@ -107,11 +168,11 @@ func (x AlarmKind) String() string {
 }
 
 func (AlarmKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_quorate_v1_groups_proto_enumTypes[1].Descriptor()
+	return file_quorate_v1_groups_proto_enumTypes[2].Descriptor()
 }
 
 func (AlarmKind) Type() protoreflect.EnumType {
-	return &file_quorate_v1_groups_proto_enumTypes[1]
+	return &file_quorate_v1_groups_proto_enumTypes[2]
 }
 
 func (x AlarmKind) Number() protoreflect.EnumNumber {
@@ -120,7 +181,7 @@ func (x AlarmKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AlarmKind.Descriptor instead.
 func (AlarmKind) EnumDescriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{1}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{2}
 }
 
 // A replica's role in its group's membership.
@@ -168,11 +229,11 @@ func (x MemberRole) String() string {
 }
 
 func (MemberRole) Descriptor() protoreflect.EnumDescriptor {
-	return file_quorate_v1_groups_proto_enumTypes[2].Descriptor()
+	return file_quorate_v1_groups_proto_enumTypes[3].Descriptor()
 }
 
 func (MemberRole) Type() protoreflect.EnumType {
-	return &file_quorate_v1_groups_proto_enumTypes[2]
+	return &file_quorate_v1_groups_proto_enumTypes[3]
 }
 
 func (x MemberRole) Number() protoreflect.EnumNumber {
@@ -181,7 +242,7 @@ func (x MemberRole) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MemberRole.Descriptor instead.
 func (MemberRole) EnumDescriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{2}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{3}
 }
 
 // The lifecycle state of a replica.
@@ -226,11 +287,11 @@ func (x ReplicaState) String() string {
 }
 
 func (ReplicaState) Descriptor() protoreflect.EnumDescriptor {
-	return file_quorate_v1_groups_proto_enumTypes[3].Descriptor()
+	return file_quorate_v1_groups_proto_enumTypes[4].Descriptor()
 }
 
 func (ReplicaState) Type() protoreflect.EnumType {
-	return &file_quorate_v1_groups_proto_enumTypes[3]
+	return &file_quorate_v1_groups_proto_enumTypes[4]
 }
 
 func (x ReplicaState) Number() protoreflect.EnumNumber {
@@ -239,7 +300,7 @@ func (x ReplicaState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReplicaState.Descriptor instead.
 func (ReplicaState) EnumDescriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{3}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{4}
 }
 
 // A replica's current Raft role.
@@ -291,11 +352,11 @@ func (x ReplicaRole) String() string {
 }
 
 func (ReplicaRole) Descriptor() protoreflect.EnumDescriptor {
-	return file_quorate_v1_groups_proto_enumTypes[4].Descriptor()
+	return file_quorate_v1_groups_proto_enumTypes[5].Descriptor()
 }
 
 func (ReplicaRole) Type() protoreflect.EnumType {
-	return &file_quorate_v1_groups_proto_enumTypes[4]
+	return &file_quorate_v1_groups_proto_enumTypes[5]
 }
 
 func (x ReplicaRole) Number() protoreflect.EnumNumber {
@@ -304,7 +365,7 @@ func (x ReplicaRole) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReplicaRole.Descriptor instead.
 func (ReplicaRole) EnumDescriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{4}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{5}
 }
 
 // A request to create a group.
@@ -2373,6 +2434,234 @@ func (x *VerifyUpgradeResponse) GetComparisonFailure() string {
 	return ""
 }
 
+// A request to check a group's rows against a plugin version.
+type CheckRowsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The group or range, as `tenant/name` or `tenant/name:ID`. A sharded group stands for its first range.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The published version, as `tenant/name@version`.
+	Plugin        string `protobuf:"bytes,2,opt,name=plugin,proto3" json:"plugin,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckRowsRequest) Reset() {
+	*x = CheckRowsRequest{}
+	mi := &file_quorate_v1_groups_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckRowsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckRowsRequest) ProtoMessage() {}
+
+func (x *CheckRowsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_groups_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckRowsRequest.ProtoReflect.Descriptor instead.
+func (*CheckRowsRequest) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *CheckRowsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CheckRowsRequest) GetPlugin() string {
+	if x != nil {
+		return x.Plugin
+	}
+	return ""
+}
+
+// The result of the check. It is empty if a version is untyped, or no table is at risk.
+type CheckRowsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of rows that were checked.
+	Rows uint64 `protobuf:"varint,1,opt,name=rows,proto3" json:"rows,omitempty"`
+	// The first 100 problems, by table.
+	Problems []*RowProblem `protobuf:"bytes,2,rep,name=problems,proto3" json:"problems,omitempty"`
+	// Whether the versions have different state versions, so that the rows were migrated first.
+	Migrates bool `protobuf:"varint,3,opt,name=migrates,proto3" json:"migrates,omitempty"`
+	// Whether the time ran out before all rows were checked. The check may use half of the request's deadline.
+	Stopped bool `protobuf:"varint,4,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// The reason why the migration failed. If set, no row was checked.
+	MigrationFailure *string `protobuf:"bytes,5,opt,name=migration_failure,json=migrationFailure,proto3,oneof" json:"migration_failure,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *CheckRowsResponse) Reset() {
+	*x = CheckRowsResponse{}
+	mi := &file_quorate_v1_groups_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckRowsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckRowsResponse) ProtoMessage() {}
+
+func (x *CheckRowsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_groups_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckRowsResponse.ProtoReflect.Descriptor instead.
+func (*CheckRowsResponse) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *CheckRowsResponse) GetRows() uint64 {
+	if x != nil {
+		return x.Rows
+	}
+	return 0
+}
+
+func (x *CheckRowsResponse) GetProblems() []*RowProblem {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+func (x *CheckRowsResponse) GetMigrates() bool {
+	if x != nil {
+		return x.Migrates
+	}
+	return false
+}
+
+func (x *CheckRowsResponse) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
+}
+
+func (x *CheckRowsResponse) GetMigrationFailure() string {
+	if x != nil && x.MigrationFailure != nil {
+		return *x.MigrationFailure
+	}
+	return ""
+}
+
+// The rows of one table that have one kind of problem.
+type RowProblem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The kind of problem.
+	Kind RowProblemKind `protobuf:"varint,1,opt,name=kind,proto3,enum=quorate.v1.RowProblemKind" json:"kind,omitempty"`
+	// The table's name.
+	Table string `protobuf:"bytes,2,opt,name=table,proto3" json:"table,omitempty"`
+	// The number of such rows.
+	Rows uint64 `protobuf:"varint,3,opt,name=rows,proto3" json:"rows,omitempty"`
+	// The key of the first one, as text for people, such as `7 under the routing key "berlin"`.
+	Row string `protobuf:"bytes,4,opt,name=row,proto3" json:"row,omitempty"`
+	// The affected value in that row, such as `row.total`; empty for the row as a whole.
+	Path string `protobuf:"bytes,5,opt,name=path,proto3" json:"path,omitempty"`
+	// What is wrong with that value, such as `is missing`.
+	Message       string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RowProblem) Reset() {
+	*x = RowProblem{}
+	mi := &file_quorate_v1_groups_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RowProblem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RowProblem) ProtoMessage() {}
+
+func (x *RowProblem) ProtoReflect() protoreflect.Message {
+	mi := &file_quorate_v1_groups_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RowProblem.ProtoReflect.Descriptor instead.
+func (*RowProblem) Descriptor() ([]byte, []int) {
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *RowProblem) GetKind() RowProblemKind {
+	if x != nil {
+		return x.Kind
+	}
+	return RowProblemKind_ROW_PROBLEM_KIND_UNSPECIFIED
+}
+
+func (x *RowProblem) GetTable() string {
+	if x != nil {
+		return x.Table
+	}
+	return ""
+}
+
+func (x *RowProblem) GetRows() uint64 {
+	if x != nil {
+		return x.Rows
+	}
+	return 0
+}
+
+func (x *RowProblem) GetRow() string {
+	if x != nil {
+		return x.Row
+	}
+	return ""
+}
+
+func (x *RowProblem) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *RowProblem) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
 // An incompatibility between two versions of a typed plugin.
 type BreakingChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2390,7 +2679,7 @@ type BreakingChange struct {
 
 func (x *BreakingChange) Reset() {
 	*x = BreakingChange{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[32]
+	mi := &file_quorate_v1_groups_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2691,7 @@ func (x *BreakingChange) String() string {
 func (*BreakingChange) ProtoMessage() {}
 
 func (x *BreakingChange) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[32]
+	mi := &file_quorate_v1_groups_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2704,7 @@ func (x *BreakingChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BreakingChange.ProtoReflect.Descriptor instead.
 func (*BreakingChange) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{32}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *BreakingChange) GetSubject() string {
@@ -2467,7 +2756,7 @@ type UpgradeDifference struct {
 
 func (x *UpgradeDifference) Reset() {
 	*x = UpgradeDifference{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[33]
+	mi := &file_quorate_v1_groups_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2479,7 +2768,7 @@ func (x *UpgradeDifference) String() string {
 func (*UpgradeDifference) ProtoMessage() {}
 
 func (x *UpgradeDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[33]
+	mi := &file_quorate_v1_groups_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2492,7 +2781,7 @@ func (x *UpgradeDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeDifference.ProtoReflect.Descriptor instead.
 func (*UpgradeDifference) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{33}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *UpgradeDifference) GetIndex() uint64 {
@@ -2548,7 +2837,7 @@ type RollbackGroupRequest struct {
 
 func (x *RollbackGroupRequest) Reset() {
 	*x = RollbackGroupRequest{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[34]
+	mi := &file_quorate_v1_groups_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2560,7 +2849,7 @@ func (x *RollbackGroupRequest) String() string {
 func (*RollbackGroupRequest) ProtoMessage() {}
 
 func (x *RollbackGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[34]
+	mi := &file_quorate_v1_groups_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2573,7 +2862,7 @@ func (x *RollbackGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackGroupRequest.ProtoReflect.Descriptor instead.
 func (*RollbackGroupRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{34}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RollbackGroupRequest) GetName() string {
@@ -2595,7 +2884,7 @@ type RollbackGroupResponse struct {
 
 func (x *RollbackGroupResponse) Reset() {
 	*x = RollbackGroupResponse{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[35]
+	mi := &file_quorate_v1_groups_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2607,7 +2896,7 @@ func (x *RollbackGroupResponse) String() string {
 func (*RollbackGroupResponse) ProtoMessage() {}
 
 func (x *RollbackGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[35]
+	mi := &file_quorate_v1_groups_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2620,7 +2909,7 @@ func (x *RollbackGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackGroupResponse.ProtoReflect.Descriptor instead.
 func (*RollbackGroupResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{35}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RollbackGroupResponse) GetGroup() *Group {
@@ -2641,7 +2930,7 @@ type CancelUpgradeRequest struct {
 
 func (x *CancelUpgradeRequest) Reset() {
 	*x = CancelUpgradeRequest{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[36]
+	mi := &file_quorate_v1_groups_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2653,7 +2942,7 @@ func (x *CancelUpgradeRequest) String() string {
 func (*CancelUpgradeRequest) ProtoMessage() {}
 
 func (x *CancelUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[36]
+	mi := &file_quorate_v1_groups_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2666,7 +2955,7 @@ func (x *CancelUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*CancelUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{36}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CancelUpgradeRequest) GetName() string {
@@ -2688,7 +2977,7 @@ type CancelUpgradeResponse struct {
 
 func (x *CancelUpgradeResponse) Reset() {
 	*x = CancelUpgradeResponse{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[37]
+	mi := &file_quorate_v1_groups_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2700,7 +2989,7 @@ func (x *CancelUpgradeResponse) String() string {
 func (*CancelUpgradeResponse) ProtoMessage() {}
 
 func (x *CancelUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[37]
+	mi := &file_quorate_v1_groups_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2713,7 +3002,7 @@ func (x *CancelUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*CancelUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{37}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CancelUpgradeResponse) GetGroup() *Group {
@@ -2734,7 +3023,7 @@ type UnfreezeGroupRequest struct {
 
 func (x *UnfreezeGroupRequest) Reset() {
 	*x = UnfreezeGroupRequest{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[38]
+	mi := &file_quorate_v1_groups_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2746,7 +3035,7 @@ func (x *UnfreezeGroupRequest) String() string {
 func (*UnfreezeGroupRequest) ProtoMessage() {}
 
 func (x *UnfreezeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[38]
+	mi := &file_quorate_v1_groups_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2759,7 +3048,7 @@ func (x *UnfreezeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnfreezeGroupRequest.ProtoReflect.Descriptor instead.
 func (*UnfreezeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{38}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UnfreezeGroupRequest) GetName() string {
@@ -2778,7 +3067,7 @@ type UnfreezeGroupResponse struct {
 
 func (x *UnfreezeGroupResponse) Reset() {
 	*x = UnfreezeGroupResponse{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[39]
+	mi := &file_quorate_v1_groups_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2790,7 +3079,7 @@ func (x *UnfreezeGroupResponse) String() string {
 func (*UnfreezeGroupResponse) ProtoMessage() {}
 
 func (x *UnfreezeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[39]
+	mi := &file_quorate_v1_groups_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2803,7 +3092,7 @@ func (x *UnfreezeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnfreezeGroupResponse.ProtoReflect.Descriptor instead.
 func (*UnfreezeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{39}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{42}
 }
 
 // A request to set how a group handles consecutive traps.
@@ -2819,7 +3108,7 @@ type SetPoisonPolicyRequest struct {
 
 func (x *SetPoisonPolicyRequest) Reset() {
 	*x = SetPoisonPolicyRequest{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[40]
+	mi := &file_quorate_v1_groups_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2831,7 +3120,7 @@ func (x *SetPoisonPolicyRequest) String() string {
 func (*SetPoisonPolicyRequest) ProtoMessage() {}
 
 func (x *SetPoisonPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[40]
+	mi := &file_quorate_v1_groups_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2844,7 +3133,7 @@ func (x *SetPoisonPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPoisonPolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetPoisonPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{40}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SetPoisonPolicyRequest) GetName() string {
@@ -2870,7 +3159,7 @@ type SetPoisonPolicyResponse struct {
 
 func (x *SetPoisonPolicyResponse) Reset() {
 	*x = SetPoisonPolicyResponse{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[41]
+	mi := &file_quorate_v1_groups_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2882,7 +3171,7 @@ func (x *SetPoisonPolicyResponse) String() string {
 func (*SetPoisonPolicyResponse) ProtoMessage() {}
 
 func (x *SetPoisonPolicyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[41]
+	mi := &file_quorate_v1_groups_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2895,7 +3184,7 @@ func (x *SetPoisonPolicyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPoisonPolicyResponse.ProtoReflect.Descriptor instead.
 func (*SetPoisonPolicyResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{41}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{44}
 }
 
 // A request to set a group's checkpoint mode.
@@ -2911,7 +3200,7 @@ type SetCheckpointsRequest struct {
 
 func (x *SetCheckpointsRequest) Reset() {
 	*x = SetCheckpointsRequest{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[42]
+	mi := &file_quorate_v1_groups_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2923,7 +3212,7 @@ func (x *SetCheckpointsRequest) String() string {
 func (*SetCheckpointsRequest) ProtoMessage() {}
 
 func (x *SetCheckpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[42]
+	mi := &file_quorate_v1_groups_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2936,7 +3225,7 @@ func (x *SetCheckpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCheckpointsRequest.ProtoReflect.Descriptor instead.
 func (*SetCheckpointsRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{42}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SetCheckpointsRequest) GetName() string {
@@ -2963,7 +3252,7 @@ type SetCheckpointsResponse struct {
 
 func (x *SetCheckpointsResponse) Reset() {
 	*x = SetCheckpointsResponse{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[43]
+	mi := &file_quorate_v1_groups_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3264,7 @@ func (x *SetCheckpointsResponse) String() string {
 func (*SetCheckpointsResponse) ProtoMessage() {}
 
 func (x *SetCheckpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[43]
+	mi := &file_quorate_v1_groups_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3277,7 @@ func (x *SetCheckpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCheckpointsResponse.ProtoReflect.Descriptor instead.
 func (*SetCheckpointsResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{43}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SetCheckpointsResponse) GetGroup() *Group {
@@ -3009,7 +3298,7 @@ type Spread struct {
 
 func (x *Spread) Reset() {
 	*x = Spread{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[44]
+	mi := &file_quorate_v1_groups_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3021,7 +3310,7 @@ func (x *Spread) String() string {
 func (*Spread) ProtoMessage() {}
 
 func (x *Spread) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[44]
+	mi := &file_quorate_v1_groups_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3034,7 +3323,7 @@ func (x *Spread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spread.ProtoReflect.Descriptor instead.
 func (*Spread) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{44}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Spread) GetKeys() []string {
@@ -3063,7 +3352,7 @@ type GroupPlacement struct {
 
 func (x *GroupPlacement) Reset() {
 	*x = GroupPlacement{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[45]
+	mi := &file_quorate_v1_groups_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3075,7 +3364,7 @@ func (x *GroupPlacement) String() string {
 func (*GroupPlacement) ProtoMessage() {}
 
 func (x *GroupPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[45]
+	mi := &file_quorate_v1_groups_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3088,7 +3377,7 @@ func (x *GroupPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPlacement.ProtoReflect.Descriptor instead.
 func (*GroupPlacement) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{45}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GroupPlacement) GetSpread() *Spread {
@@ -3132,7 +3421,7 @@ type PlacementNote struct {
 
 func (x *PlacementNote) Reset() {
 	*x = PlacementNote{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[46]
+	mi := &file_quorate_v1_groups_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3144,7 +3433,7 @@ func (x *PlacementNote) String() string {
 func (*PlacementNote) ProtoMessage() {}
 
 func (x *PlacementNote) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[46]
+	mi := &file_quorate_v1_groups_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3157,7 +3446,7 @@ func (x *PlacementNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementNote.ProtoReflect.Descriptor instead.
 func (*PlacementNote) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{46}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PlacementNote) GetName() string {
@@ -3196,7 +3485,7 @@ type SetGroupPlacementRequest struct {
 
 func (x *SetGroupPlacementRequest) Reset() {
 	*x = SetGroupPlacementRequest{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[47]
+	mi := &file_quorate_v1_groups_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3208,7 +3497,7 @@ func (x *SetGroupPlacementRequest) String() string {
 func (*SetGroupPlacementRequest) ProtoMessage() {}
 
 func (x *SetGroupPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[47]
+	mi := &file_quorate_v1_groups_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3221,7 +3510,7 @@ func (x *SetGroupPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetGroupPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetGroupPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{47}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SetGroupPlacementRequest) GetName() string {
@@ -3272,7 +3561,7 @@ type SetGroupPlacementResponse struct {
 
 func (x *SetGroupPlacementResponse) Reset() {
 	*x = SetGroupPlacementResponse{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[48]
+	mi := &file_quorate_v1_groups_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3284,7 +3573,7 @@ func (x *SetGroupPlacementResponse) String() string {
 func (*SetGroupPlacementResponse) ProtoMessage() {}
 
 func (x *SetGroupPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[48]
+	mi := &file_quorate_v1_groups_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3297,7 +3586,7 @@ func (x *SetGroupPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetGroupPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetGroupPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{48}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SetGroupPlacementResponse) GetPlacement() *GroupPlacement {
@@ -3377,7 +3666,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[49]
+	mi := &file_quorate_v1_groups_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3389,7 +3678,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[49]
+	mi := &file_quorate_v1_groups_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3402,7 +3691,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{49}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Group) GetName() string {
@@ -3604,7 +3893,7 @@ type RangeMembership struct {
 
 func (x *RangeMembership) Reset() {
 	*x = RangeMembership{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[50]
+	mi := &file_quorate_v1_groups_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3616,7 +3905,7 @@ func (x *RangeMembership) String() string {
 func (*RangeMembership) ProtoMessage() {}
 
 func (x *RangeMembership) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[50]
+	mi := &file_quorate_v1_groups_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3629,7 +3918,7 @@ func (x *RangeMembership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeMembership.ProtoReflect.Descriptor instead.
 func (*RangeMembership) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{50}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RangeMembership) GetSharded() uint64 {
@@ -3683,7 +3972,7 @@ type GroupSource struct {
 
 func (x *GroupSource) Reset() {
 	*x = GroupSource{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[51]
+	mi := &file_quorate_v1_groups_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3695,7 +3984,7 @@ func (x *GroupSource) String() string {
 func (*GroupSource) ProtoMessage() {}
 
 func (x *GroupSource) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[51]
+	mi := &file_quorate_v1_groups_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3708,7 +3997,7 @@ func (x *GroupSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSource.ProtoReflect.Descriptor instead.
 func (*GroupSource) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{51}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GroupSource) GetCluster() string {
@@ -3773,7 +4062,7 @@ type NodeAlarm struct {
 
 func (x *NodeAlarm) Reset() {
 	*x = NodeAlarm{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[52]
+	mi := &file_quorate_v1_groups_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3785,7 +4074,7 @@ func (x *NodeAlarm) String() string {
 func (*NodeAlarm) ProtoMessage() {}
 
 func (x *NodeAlarm) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[52]
+	mi := &file_quorate_v1_groups_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3798,7 +4087,7 @@ func (x *NodeAlarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAlarm.ProtoReflect.Descriptor instead.
 func (*NodeAlarm) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{52}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *NodeAlarm) GetNode() uint64 {
@@ -3837,7 +4126,7 @@ type Alarm struct {
 
 func (x *Alarm) Reset() {
 	*x = Alarm{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[53]
+	mi := &file_quorate_v1_groups_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3849,7 +4138,7 @@ func (x *Alarm) String() string {
 func (*Alarm) ProtoMessage() {}
 
 func (x *Alarm) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[53]
+	mi := &file_quorate_v1_groups_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3862,7 +4151,7 @@ func (x *Alarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alarm.ProtoReflect.Descriptor instead.
 func (*Alarm) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{53}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Alarm) GetNode() uint64 {
@@ -3920,7 +4209,7 @@ type MembersChange struct {
 
 func (x *MembersChange) Reset() {
 	*x = MembersChange{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[54]
+	mi := &file_quorate_v1_groups_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3932,7 +4221,7 @@ func (x *MembersChange) String() string {
 func (*MembersChange) ProtoMessage() {}
 
 func (x *MembersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[54]
+	mi := &file_quorate_v1_groups_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3945,7 +4234,7 @@ func (x *MembersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersChange.ProtoReflect.Descriptor instead.
 func (*MembersChange) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{54}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *MembersChange) GetWanted() []*Member {
@@ -3977,7 +4266,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[55]
+	mi := &file_quorate_v1_groups_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3989,7 +4278,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[55]
+	mi := &file_quorate_v1_groups_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4002,7 +4291,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{55}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Member) GetReplica() uint64 {
@@ -4116,7 +4405,7 @@ type GroupLimits struct {
 
 func (x *GroupLimits) Reset() {
 	*x = GroupLimits{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[56]
+	mi := &file_quorate_v1_groups_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4128,7 +4417,7 @@ func (x *GroupLimits) String() string {
 func (*GroupLimits) ProtoMessage() {}
 
 func (x *GroupLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[56]
+	mi := &file_quorate_v1_groups_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4141,7 +4430,7 @@ func (x *GroupLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLimits.ProtoReflect.Descriptor instead.
 func (*GroupLimits) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{56}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GroupLimits) GetFuelPerCommand() uint64 {
@@ -4481,7 +4770,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[57]
+	mi := &file_quorate_v1_groups_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4493,7 +4782,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[57]
+	mi := &file_quorate_v1_groups_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4506,7 +4795,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{57}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReplicaStatus) GetGroup() uint64 {
@@ -4794,7 +5083,7 @@ type RetainedEvents struct {
 
 func (x *RetainedEvents) Reset() {
 	*x = RetainedEvents{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[58]
+	mi := &file_quorate_v1_groups_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4806,7 +5095,7 @@ func (x *RetainedEvents) String() string {
 func (*RetainedEvents) ProtoMessage() {}
 
 func (x *RetainedEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[58]
+	mi := &file_quorate_v1_groups_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4819,7 +5108,7 @@ func (x *RetainedEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedEvents.ProtoReflect.Descriptor instead.
 func (*RetainedEvents) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{58}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RetainedEvents) GetEvents() uint64 {
@@ -4875,7 +5164,7 @@ type TrappedTimer struct {
 
 func (x *TrappedTimer) Reset() {
 	*x = TrappedTimer{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[59]
+	mi := &file_quorate_v1_groups_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4887,7 +5176,7 @@ func (x *TrappedTimer) String() string {
 func (*TrappedTimer) ProtoMessage() {}
 
 func (x *TrappedTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[59]
+	mi := &file_quorate_v1_groups_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4900,7 +5189,7 @@ func (x *TrappedTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrappedTimer.ProtoReflect.Descriptor instead.
 func (*TrappedTimer) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{59}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *TrappedTimer) GetId() uint64 {
@@ -4952,7 +5241,7 @@ type MemberStatus struct {
 
 func (x *MemberStatus) Reset() {
 	*x = MemberStatus{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[60]
+	mi := &file_quorate_v1_groups_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4964,7 +5253,7 @@ func (x *MemberStatus) String() string {
 func (*MemberStatus) ProtoMessage() {}
 
 func (x *MemberStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[60]
+	mi := &file_quorate_v1_groups_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4977,7 +5266,7 @@ func (x *MemberStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberStatus.ProtoReflect.Descriptor instead.
 func (*MemberStatus) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{60}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *MemberStatus) GetMember() *Member {
@@ -5035,7 +5324,7 @@ type LeaderSeen struct {
 
 func (x *LeaderSeen) Reset() {
 	*x = LeaderSeen{}
-	mi := &file_quorate_v1_groups_proto_msgTypes[61]
+	mi := &file_quorate_v1_groups_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5047,7 +5336,7 @@ func (x *LeaderSeen) String() string {
 func (*LeaderSeen) ProtoMessage() {}
 
 func (x *LeaderSeen) ProtoReflect() protoreflect.Message {
-	mi := &file_quorate_v1_groups_proto_msgTypes[61]
+	mi := &file_quorate_v1_groups_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5060,7 +5349,7 @@ func (x *LeaderSeen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderSeen.ProtoReflect.Descriptor instead.
 func (*LeaderSeen) Descriptor() ([]byte, []int) {
-	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{61}
+	return file_quorate_v1_groups_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *LeaderSeen) GetTerm() uint64 {
@@ -5224,7 +5513,25 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x13_activation_failureB\n" +
 	"\n" +
 	"\b_stoppedB\x15\n" +
-	"\x13_comparison_failure\"}\n" +
+	"\x13_comparison_failure\">\n" +
+	"\x10CheckRowsRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06plugin\x18\x02 \x01(\tR\x06plugin\"\xd9\x01\n" +
+	"\x11CheckRowsResponse\x12\x12\n" +
+	"\x04rows\x18\x01 \x01(\x04R\x04rows\x122\n" +
+	"\bproblems\x18\x02 \x03(\v2\x16.quorate.v1.RowProblemR\bproblems\x12\x1a\n" +
+	"\bmigrates\x18\x03 \x01(\bR\bmigrates\x12\x18\n" +
+	"\astopped\x18\x04 \x01(\bR\astopped\x120\n" +
+	"\x11migration_failure\x18\x05 \x01(\tH\x00R\x10migrationFailure\x88\x01\x01B\x14\n" +
+	"\x12_migration_failure\"\xa6\x01\n" +
+	"\n" +
+	"RowProblem\x12.\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1a.quorate.v1.RowProblemKindR\x04kind\x12\x14\n" +
+	"\x05table\x18\x02 \x01(\tR\x05table\x12\x12\n" +
+	"\x04rows\x18\x03 \x01(\x04R\x04rows\x12\x10\n" +
+	"\x03row\x18\x04 \x01(\tR\x03row\x12\x12\n" +
+	"\x04path\x18\x05 \x01(\tR\x04path\x12\x18\n" +
+	"\amessage\x18\x06 \x01(\tR\amessage\"}\n" +
 	"\x0eBreakingChange\x12\x18\n" +
 	"\asubject\x18\x01 \x01(\tR\asubject\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x18\n" +
@@ -5487,7 +5794,13 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\n" +
 	"LeaderSeen\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\x04R\x04node*]\n" +
+	"\x04node\x18\x02 \x01(\x04R\x04node*\xb5\x01\n" +
+	"\x0eRowProblemKind\x12 \n" +
+	"\x1cROW_PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
+	"\x17ROW_PROBLEM_KIND_MISFIT\x10\x01\x12 \n" +
+	"\x1cROW_PROBLEM_KIND_LEFT_BEHIND\x10\x02\x12\x1e\n" +
+	"\x1aROW_PROBLEM_KIND_UNINDEXED\x10\x03\x12\"\n" +
+	"\x1eROW_PROBLEM_KIND_UNKNOWN_FIELD\x10\x04*]\n" +
 	"\n" +
 	"GroupPhase\x12\x1b\n" +
 	"\x17GROUP_PHASE_UNSPECIFIED\x10\x00\x12\x19\n" +
@@ -5514,7 +5827,7 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\x15REPLICA_ROLE_FOLLOWER\x10\x02\x12\x1a\n" +
 	"\x16REPLICA_ROLE_CANDIDATE\x10\x03\x12\x18\n" +
 	"\x14REPLICA_ROLE_LEARNER\x10\x04\x12\x18\n" +
-	"\x14REPLICA_ROLE_WITNESS\x10\x052\x8d\x13\n" +
+	"\x14REPLICA_ROLE_WITNESS\x10\x052\xd7\x13\n" +
 	"\x06Groups\x12I\n" +
 	"\x06Create\x12\x1e.quorate.v1.CreateGroupRequest\x1a\x1f.quorate.v1.CreateGroupResponse\x12E\n" +
 	"\x04List\x12\x1d.quorate.v1.ListGroupsRequest\x1a\x1e.quorate.v1.ListGroupsResponse\x12O\n" +
@@ -5528,7 +5841,8 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\vSetPriority\x12\x1e.quorate.v1.SetPriorityRequest\x1a\x1f.quorate.v1.SetPriorityResponse\x12L\n" +
 	"\aRecover\x12\x1f.quorate.v1.RecoverGroupRequest\x1a .quorate.v1.RecoverGroupResponse\x12L\n" +
 	"\aUpgrade\x12\x1f.quorate.v1.UpgradeGroupRequest\x1a .quorate.v1.UpgradeGroupResponse\x12T\n" +
-	"\rVerifyUpgrade\x12 .quorate.v1.VerifyUpgradeRequest\x1a!.quorate.v1.VerifyUpgradeResponse\x12O\n" +
+	"\rVerifyUpgrade\x12 .quorate.v1.VerifyUpgradeRequest\x1a!.quorate.v1.VerifyUpgradeResponse\x12H\n" +
+	"\tCheckRows\x12\x1c.quorate.v1.CheckRowsRequest\x1a\x1d.quorate.v1.CheckRowsResponse\x12O\n" +
 	"\bRollback\x12 .quorate.v1.RollbackGroupRequest\x1a!.quorate.v1.RollbackGroupResponse\x12T\n" +
 	"\rCancelUpgrade\x12 .quorate.v1.CancelUpgradeRequest\x1a!.quorate.v1.CancelUpgradeResponse\x12O\n" +
 	"\bUnfreeze\x12 .quorate.v1.UnfreezeGroupRequest\x1a!.quorate.v1.UnfreezeGroupResponse\x12Z\n" +
@@ -5561,226 +5875,234 @@ func file_quorate_v1_groups_proto_rawDescGZIP() []byte {
 	return file_quorate_v1_groups_proto_rawDescData
 }
 
-var file_quorate_v1_groups_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_quorate_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_quorate_v1_groups_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
+var file_quorate_v1_groups_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_quorate_v1_groups_proto_goTypes = []any{
-	(GroupPhase)(0),                   // 0: quorate.v1.GroupPhase
-	(AlarmKind)(0),                    // 1: quorate.v1.AlarmKind
-	(MemberRole)(0),                   // 2: quorate.v1.MemberRole
-	(ReplicaState)(0),                 // 3: quorate.v1.ReplicaState
-	(ReplicaRole)(0),                  // 4: quorate.v1.ReplicaRole
-	(*CreateGroupRequest)(nil),        // 5: quorate.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),       // 6: quorate.v1.CreateGroupResponse
-	(*ListGroupsRequest)(nil),         // 7: quorate.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),        // 8: quorate.v1.ListGroupsResponse
-	(*DescribeGroupRequest)(nil),      // 9: quorate.v1.DescribeGroupRequest
-	(*DescribeGroupResponse)(nil),     // 10: quorate.v1.DescribeGroupResponse
-	(*Upgrade)(nil),                   // 11: quorate.v1.Upgrade
-	(*SettingsChange)(nil),            // 12: quorate.v1.SettingsChange
-	(*ReconfigureGroupRequest)(nil),   // 13: quorate.v1.ReconfigureGroupRequest
-	(*ReconfigureGroupResponse)(nil),  // 14: quorate.v1.ReconfigureGroupResponse
-	(*UpgradeOutcome)(nil),            // 15: quorate.v1.UpgradeOutcome
-	(*DeleteGroupRequest)(nil),        // 16: quorate.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),       // 17: quorate.v1.DeleteGroupResponse
-	(*UndeleteGroupRequest)(nil),      // 18: quorate.v1.UndeleteGroupRequest
-	(*UndeleteGroupResponse)(nil),     // 19: quorate.v1.UndeleteGroupResponse
-	(*DeleteRetentionRequest)(nil),    // 20: quorate.v1.DeleteRetentionRequest
-	(*DeleteRetentionResponse)(nil),   // 21: quorate.v1.DeleteRetentionResponse
-	(*SnapshotGroupRequest)(nil),      // 22: quorate.v1.SnapshotGroupRequest
-	(*SnapshotGroupResponse)(nil),     // 23: quorate.v1.SnapshotGroupResponse
-	(*ChangeMembersRequest)(nil),      // 24: quorate.v1.ChangeMembersRequest
-	(*MemberSet)(nil),                 // 25: quorate.v1.MemberSet
-	(*ChangeMembersResponse)(nil),     // 26: quorate.v1.ChangeMembersResponse
-	(*TransferGroupRequest)(nil),      // 27: quorate.v1.TransferGroupRequest
-	(*TransferGroupResponse)(nil),     // 28: quorate.v1.TransferGroupResponse
-	(*SetPriorityRequest)(nil),        // 29: quorate.v1.SetPriorityRequest
-	(*SetPriorityResponse)(nil),       // 30: quorate.v1.SetPriorityResponse
-	(*RecoverGroupRequest)(nil),       // 31: quorate.v1.RecoverGroupRequest
-	(*RecoverGroupResponse)(nil),      // 32: quorate.v1.RecoverGroupResponse
-	(*UpgradeGroupRequest)(nil),       // 33: quorate.v1.UpgradeGroupRequest
-	(*UpgradeGroupResponse)(nil),      // 34: quorate.v1.UpgradeGroupResponse
-	(*VerifyUpgradeRequest)(nil),      // 35: quorate.v1.VerifyUpgradeRequest
-	(*VerifyUpgradeResponse)(nil),     // 36: quorate.v1.VerifyUpgradeResponse
-	(*BreakingChange)(nil),            // 37: quorate.v1.BreakingChange
-	(*UpgradeDifference)(nil),         // 38: quorate.v1.UpgradeDifference
-	(*RollbackGroupRequest)(nil),      // 39: quorate.v1.RollbackGroupRequest
-	(*RollbackGroupResponse)(nil),     // 40: quorate.v1.RollbackGroupResponse
-	(*CancelUpgradeRequest)(nil),      // 41: quorate.v1.CancelUpgradeRequest
-	(*CancelUpgradeResponse)(nil),     // 42: quorate.v1.CancelUpgradeResponse
-	(*UnfreezeGroupRequest)(nil),      // 43: quorate.v1.UnfreezeGroupRequest
-	(*UnfreezeGroupResponse)(nil),     // 44: quorate.v1.UnfreezeGroupResponse
-	(*SetPoisonPolicyRequest)(nil),    // 45: quorate.v1.SetPoisonPolicyRequest
-	(*SetPoisonPolicyResponse)(nil),   // 46: quorate.v1.SetPoisonPolicyResponse
-	(*SetCheckpointsRequest)(nil),     // 47: quorate.v1.SetCheckpointsRequest
-	(*SetCheckpointsResponse)(nil),    // 48: quorate.v1.SetCheckpointsResponse
-	(*Spread)(nil),                    // 49: quorate.v1.Spread
-	(*GroupPlacement)(nil),            // 50: quorate.v1.GroupPlacement
-	(*PlacementNote)(nil),             // 51: quorate.v1.PlacementNote
-	(*SetGroupPlacementRequest)(nil),  // 52: quorate.v1.SetGroupPlacementRequest
-	(*SetGroupPlacementResponse)(nil), // 53: quorate.v1.SetGroupPlacementResponse
-	(*Group)(nil),                     // 54: quorate.v1.Group
-	(*RangeMembership)(nil),           // 55: quorate.v1.RangeMembership
-	(*GroupSource)(nil),               // 56: quorate.v1.GroupSource
-	(*NodeAlarm)(nil),                 // 57: quorate.v1.NodeAlarm
-	(*Alarm)(nil),                     // 58: quorate.v1.Alarm
-	(*MembersChange)(nil),             // 59: quorate.v1.MembersChange
-	(*Member)(nil),                    // 60: quorate.v1.Member
-	(*GroupLimits)(nil),               // 61: quorate.v1.GroupLimits
-	(*ReplicaStatus)(nil),             // 62: quorate.v1.ReplicaStatus
-	(*RetainedEvents)(nil),            // 63: quorate.v1.RetainedEvents
-	(*TrappedTimer)(nil),              // 64: quorate.v1.TrappedTimer
-	(*MemberStatus)(nil),              // 65: quorate.v1.MemberStatus
-	(*LeaderSeen)(nil),                // 66: quorate.v1.LeaderSeen
-	(CheckpointMode)(0),               // 67: quorate.v1.CheckpointMode
-	(*ShardingOptions)(nil),           // 68: quorate.v1.ShardingOptions
-	(*Outcome)(nil),                   // 69: quorate.v1.Outcome
-	(MachineKind)(0),                  // 70: quorate.v1.MachineKind
-	(*Sharding)(nil),                  // 71: quorate.v1.Sharding
-	(Partitioning)(0),                 // 72: quorate.v1.Partitioning
-	(*ShardingPolicy)(nil),            // 73: quorate.v1.ShardingPolicy
-	(*ListRangesRequest)(nil),         // 74: quorate.v1.ListRangesRequest
-	(*ShardGroupRequest)(nil),         // 75: quorate.v1.ShardGroupRequest
-	(*SplitRangeRequest)(nil),         // 76: quorate.v1.SplitRangeRequest
-	(*MergeRangesRequest)(nil),        // 77: quorate.v1.MergeRangesRequest
-	(*StopReshardingRequest)(nil),     // 78: quorate.v1.StopReshardingRequest
-	(*ReplaceRangeRequest)(nil),       // 79: quorate.v1.ReplaceRangeRequest
-	(*GetOutboxRequest)(nil),          // 80: quorate.v1.GetOutboxRequest
-	(*HoldOutboxRequest)(nil),         // 81: quorate.v1.HoldOutboxRequest
-	(*ReleaseOutboxRequest)(nil),      // 82: quorate.v1.ReleaseOutboxRequest
-	(*DropMessagesRequest)(nil),       // 83: quorate.v1.DropMessagesRequest
-	(*ListRangesResponse)(nil),        // 84: quorate.v1.ListRangesResponse
-	(*ShardGroupResponse)(nil),        // 85: quorate.v1.ShardGroupResponse
-	(*SplitRangeResponse)(nil),        // 86: quorate.v1.SplitRangeResponse
-	(*MergeRangesResponse)(nil),       // 87: quorate.v1.MergeRangesResponse
-	(*StopReshardingResponse)(nil),    // 88: quorate.v1.StopReshardingResponse
-	(*ReplaceRangeResponse)(nil),      // 89: quorate.v1.ReplaceRangeResponse
-	(*GetOutboxResponse)(nil),         // 90: quorate.v1.GetOutboxResponse
-	(*HoldOutboxResponse)(nil),        // 91: quorate.v1.HoldOutboxResponse
-	(*ReleaseOutboxResponse)(nil),     // 92: quorate.v1.ReleaseOutboxResponse
-	(*DropMessagesResponse)(nil),      // 93: quorate.v1.DropMessagesResponse
+	(RowProblemKind)(0),               // 0: quorate.v1.RowProblemKind
+	(GroupPhase)(0),                   // 1: quorate.v1.GroupPhase
+	(AlarmKind)(0),                    // 2: quorate.v1.AlarmKind
+	(MemberRole)(0),                   // 3: quorate.v1.MemberRole
+	(ReplicaState)(0),                 // 4: quorate.v1.ReplicaState
+	(ReplicaRole)(0),                  // 5: quorate.v1.ReplicaRole
+	(*CreateGroupRequest)(nil),        // 6: quorate.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),       // 7: quorate.v1.CreateGroupResponse
+	(*ListGroupsRequest)(nil),         // 8: quorate.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),        // 9: quorate.v1.ListGroupsResponse
+	(*DescribeGroupRequest)(nil),      // 10: quorate.v1.DescribeGroupRequest
+	(*DescribeGroupResponse)(nil),     // 11: quorate.v1.DescribeGroupResponse
+	(*Upgrade)(nil),                   // 12: quorate.v1.Upgrade
+	(*SettingsChange)(nil),            // 13: quorate.v1.SettingsChange
+	(*ReconfigureGroupRequest)(nil),   // 14: quorate.v1.ReconfigureGroupRequest
+	(*ReconfigureGroupResponse)(nil),  // 15: quorate.v1.ReconfigureGroupResponse
+	(*UpgradeOutcome)(nil),            // 16: quorate.v1.UpgradeOutcome
+	(*DeleteGroupRequest)(nil),        // 17: quorate.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),       // 18: quorate.v1.DeleteGroupResponse
+	(*UndeleteGroupRequest)(nil),      // 19: quorate.v1.UndeleteGroupRequest
+	(*UndeleteGroupResponse)(nil),     // 20: quorate.v1.UndeleteGroupResponse
+	(*DeleteRetentionRequest)(nil),    // 21: quorate.v1.DeleteRetentionRequest
+	(*DeleteRetentionResponse)(nil),   // 22: quorate.v1.DeleteRetentionResponse
+	(*SnapshotGroupRequest)(nil),      // 23: quorate.v1.SnapshotGroupRequest
+	(*SnapshotGroupResponse)(nil),     // 24: quorate.v1.SnapshotGroupResponse
+	(*ChangeMembersRequest)(nil),      // 25: quorate.v1.ChangeMembersRequest
+	(*MemberSet)(nil),                 // 26: quorate.v1.MemberSet
+	(*ChangeMembersResponse)(nil),     // 27: quorate.v1.ChangeMembersResponse
+	(*TransferGroupRequest)(nil),      // 28: quorate.v1.TransferGroupRequest
+	(*TransferGroupResponse)(nil),     // 29: quorate.v1.TransferGroupResponse
+	(*SetPriorityRequest)(nil),        // 30: quorate.v1.SetPriorityRequest
+	(*SetPriorityResponse)(nil),       // 31: quorate.v1.SetPriorityResponse
+	(*RecoverGroupRequest)(nil),       // 32: quorate.v1.RecoverGroupRequest
+	(*RecoverGroupResponse)(nil),      // 33: quorate.v1.RecoverGroupResponse
+	(*UpgradeGroupRequest)(nil),       // 34: quorate.v1.UpgradeGroupRequest
+	(*UpgradeGroupResponse)(nil),      // 35: quorate.v1.UpgradeGroupResponse
+	(*VerifyUpgradeRequest)(nil),      // 36: quorate.v1.VerifyUpgradeRequest
+	(*VerifyUpgradeResponse)(nil),     // 37: quorate.v1.VerifyUpgradeResponse
+	(*CheckRowsRequest)(nil),          // 38: quorate.v1.CheckRowsRequest
+	(*CheckRowsResponse)(nil),         // 39: quorate.v1.CheckRowsResponse
+	(*RowProblem)(nil),                // 40: quorate.v1.RowProblem
+	(*BreakingChange)(nil),            // 41: quorate.v1.BreakingChange
+	(*UpgradeDifference)(nil),         // 42: quorate.v1.UpgradeDifference
+	(*RollbackGroupRequest)(nil),      // 43: quorate.v1.RollbackGroupRequest
+	(*RollbackGroupResponse)(nil),     // 44: quorate.v1.RollbackGroupResponse
+	(*CancelUpgradeRequest)(nil),      // 45: quorate.v1.CancelUpgradeRequest
+	(*CancelUpgradeResponse)(nil),     // 46: quorate.v1.CancelUpgradeResponse
+	(*UnfreezeGroupRequest)(nil),      // 47: quorate.v1.UnfreezeGroupRequest
+	(*UnfreezeGroupResponse)(nil),     // 48: quorate.v1.UnfreezeGroupResponse
+	(*SetPoisonPolicyRequest)(nil),    // 49: quorate.v1.SetPoisonPolicyRequest
+	(*SetPoisonPolicyResponse)(nil),   // 50: quorate.v1.SetPoisonPolicyResponse
+	(*SetCheckpointsRequest)(nil),     // 51: quorate.v1.SetCheckpointsRequest
+	(*SetCheckpointsResponse)(nil),    // 52: quorate.v1.SetCheckpointsResponse
+	(*Spread)(nil),                    // 53: quorate.v1.Spread
+	(*GroupPlacement)(nil),            // 54: quorate.v1.GroupPlacement
+	(*PlacementNote)(nil),             // 55: quorate.v1.PlacementNote
+	(*SetGroupPlacementRequest)(nil),  // 56: quorate.v1.SetGroupPlacementRequest
+	(*SetGroupPlacementResponse)(nil), // 57: quorate.v1.SetGroupPlacementResponse
+	(*Group)(nil),                     // 58: quorate.v1.Group
+	(*RangeMembership)(nil),           // 59: quorate.v1.RangeMembership
+	(*GroupSource)(nil),               // 60: quorate.v1.GroupSource
+	(*NodeAlarm)(nil),                 // 61: quorate.v1.NodeAlarm
+	(*Alarm)(nil),                     // 62: quorate.v1.Alarm
+	(*MembersChange)(nil),             // 63: quorate.v1.MembersChange
+	(*Member)(nil),                    // 64: quorate.v1.Member
+	(*GroupLimits)(nil),               // 65: quorate.v1.GroupLimits
+	(*ReplicaStatus)(nil),             // 66: quorate.v1.ReplicaStatus
+	(*RetainedEvents)(nil),            // 67: quorate.v1.RetainedEvents
+	(*TrappedTimer)(nil),              // 68: quorate.v1.TrappedTimer
+	(*MemberStatus)(nil),              // 69: quorate.v1.MemberStatus
+	(*LeaderSeen)(nil),                // 70: quorate.v1.LeaderSeen
+	(CheckpointMode)(0),               // 71: quorate.v1.CheckpointMode
+	(*ShardingOptions)(nil),           // 72: quorate.v1.ShardingOptions
+	(*Outcome)(nil),                   // 73: quorate.v1.Outcome
+	(MachineKind)(0),                  // 74: quorate.v1.MachineKind
+	(*Sharding)(nil),                  // 75: quorate.v1.Sharding
+	(Partitioning)(0),                 // 76: quorate.v1.Partitioning
+	(*ShardingPolicy)(nil),            // 77: quorate.v1.ShardingPolicy
+	(*ListRangesRequest)(nil),         // 78: quorate.v1.ListRangesRequest
+	(*ShardGroupRequest)(nil),         // 79: quorate.v1.ShardGroupRequest
+	(*SplitRangeRequest)(nil),         // 80: quorate.v1.SplitRangeRequest
+	(*MergeRangesRequest)(nil),        // 81: quorate.v1.MergeRangesRequest
+	(*StopReshardingRequest)(nil),     // 82: quorate.v1.StopReshardingRequest
+	(*ReplaceRangeRequest)(nil),       // 83: quorate.v1.ReplaceRangeRequest
+	(*GetOutboxRequest)(nil),          // 84: quorate.v1.GetOutboxRequest
+	(*HoldOutboxRequest)(nil),         // 85: quorate.v1.HoldOutboxRequest
+	(*ReleaseOutboxRequest)(nil),      // 86: quorate.v1.ReleaseOutboxRequest
+	(*DropMessagesRequest)(nil),       // 87: quorate.v1.DropMessagesRequest
+	(*ListRangesResponse)(nil),        // 88: quorate.v1.ListRangesResponse
+	(*ShardGroupResponse)(nil),        // 89: quorate.v1.ShardGroupResponse
+	(*SplitRangeResponse)(nil),        // 90: quorate.v1.SplitRangeResponse
+	(*MergeRangesResponse)(nil),       // 91: quorate.v1.MergeRangesResponse
+	(*StopReshardingResponse)(nil),    // 92: quorate.v1.StopReshardingResponse
+	(*ReplaceRangeResponse)(nil),      // 93: quorate.v1.ReplaceRangeResponse
+	(*GetOutboxResponse)(nil),         // 94: quorate.v1.GetOutboxResponse
+	(*HoldOutboxResponse)(nil),        // 95: quorate.v1.HoldOutboxResponse
+	(*ReleaseOutboxResponse)(nil),     // 96: quorate.v1.ReleaseOutboxResponse
+	(*DropMessagesResponse)(nil),      // 97: quorate.v1.DropMessagesResponse
 }
 var file_quorate_v1_groups_proto_depIdxs = []int32{
-	61, // 0: quorate.v1.CreateGroupRequest.limits:type_name -> quorate.v1.GroupLimits
-	67, // 1: quorate.v1.CreateGroupRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
-	49, // 2: quorate.v1.CreateGroupRequest.spread:type_name -> quorate.v1.Spread
-	68, // 3: quorate.v1.CreateGroupRequest.sharding:type_name -> quorate.v1.ShardingOptions
-	54, // 4: quorate.v1.CreateGroupResponse.group:type_name -> quorate.v1.Group
-	51, // 5: quorate.v1.CreateGroupResponse.warnings:type_name -> quorate.v1.PlacementNote
-	54, // 6: quorate.v1.ListGroupsResponse.groups:type_name -> quorate.v1.Group
-	54, // 7: quorate.v1.DescribeGroupResponse.group:type_name -> quorate.v1.Group
-	62, // 8: quorate.v1.DescribeGroupResponse.replica:type_name -> quorate.v1.ReplicaStatus
-	11, // 9: quorate.v1.DescribeGroupResponse.upgrades:type_name -> quorate.v1.Upgrade
-	15, // 10: quorate.v1.Upgrade.outcome:type_name -> quorate.v1.UpgradeOutcome
-	12, // 11: quorate.v1.Upgrade.settings:type_name -> quorate.v1.SettingsChange
-	61, // 12: quorate.v1.SettingsChange.limits:type_name -> quorate.v1.GroupLimits
-	61, // 13: quorate.v1.ReconfigureGroupRequest.limits:type_name -> quorate.v1.GroupLimits
-	54, // 14: quorate.v1.ReconfigureGroupResponse.group:type_name -> quorate.v1.Group
-	54, // 15: quorate.v1.UndeleteGroupResponse.group:type_name -> quorate.v1.Group
-	25, // 16: quorate.v1.ChangeMembersRequest.set:type_name -> quorate.v1.MemberSet
-	54, // 17: quorate.v1.ChangeMembersResponse.group:type_name -> quorate.v1.Group
-	60, // 18: quorate.v1.RecoverGroupResponse.members:type_name -> quorate.v1.Member
-	54, // 19: quorate.v1.UpgradeGroupResponse.group:type_name -> quorate.v1.Group
-	38, // 20: quorate.v1.VerifyUpgradeResponse.differences:type_name -> quorate.v1.UpgradeDifference
-	37, // 21: quorate.v1.VerifyUpgradeResponse.breaking_changes:type_name -> quorate.v1.BreakingChange
-	69, // 22: quorate.v1.UpgradeDifference.before:type_name -> quorate.v1.Outcome
-	69, // 23: quorate.v1.UpgradeDifference.after:type_name -> quorate.v1.Outcome
-	54, // 24: quorate.v1.RollbackGroupResponse.group:type_name -> quorate.v1.Group
-	54, // 25: quorate.v1.CancelUpgradeResponse.group:type_name -> quorate.v1.Group
-	67, // 26: quorate.v1.SetCheckpointsRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
-	54, // 27: quorate.v1.SetCheckpointsResponse.group:type_name -> quorate.v1.Group
-	49, // 28: quorate.v1.GroupPlacement.spread:type_name -> quorate.v1.Spread
-	49, // 29: quorate.v1.SetGroupPlacementRequest.spread:type_name -> quorate.v1.Spread
-	50, // 30: quorate.v1.SetGroupPlacementResponse.placement:type_name -> quorate.v1.GroupPlacement
-	51, // 31: quorate.v1.SetGroupPlacementResponse.warnings:type_name -> quorate.v1.PlacementNote
-	70, // 32: quorate.v1.Group.kind:type_name -> quorate.v1.MachineKind
-	60, // 33: quorate.v1.Group.members:type_name -> quorate.v1.Member
-	61, // 34: quorate.v1.Group.limits:type_name -> quorate.v1.GroupLimits
-	59, // 35: quorate.v1.Group.change:type_name -> quorate.v1.MembersChange
-	67, // 36: quorate.v1.Group.checkpoints:type_name -> quorate.v1.CheckpointMode
-	58, // 37: quorate.v1.Group.alarms:type_name -> quorate.v1.Alarm
-	57, // 38: quorate.v1.Group.node_alarms:type_name -> quorate.v1.NodeAlarm
-	56, // 39: quorate.v1.Group.source:type_name -> quorate.v1.GroupSource
-	0,  // 40: quorate.v1.Group.phase:type_name -> quorate.v1.GroupPhase
-	50, // 41: quorate.v1.Group.placement:type_name -> quorate.v1.GroupPlacement
-	71, // 42: quorate.v1.Group.sharding:type_name -> quorate.v1.Sharding
-	55, // 43: quorate.v1.Group.range:type_name -> quorate.v1.RangeMembership
-	72, // 44: quorate.v1.RangeMembership.partitioning:type_name -> quorate.v1.Partitioning
-	73, // 45: quorate.v1.RangeMembership.policy:type_name -> quorate.v1.ShardingPolicy
-	1,  // 46: quorate.v1.Alarm.kind:type_name -> quorate.v1.AlarmKind
-	60, // 47: quorate.v1.MembersChange.wanted:type_name -> quorate.v1.Member
-	2,  // 48: quorate.v1.Member.role:type_name -> quorate.v1.MemberRole
-	3,  // 49: quorate.v1.ReplicaStatus.state:type_name -> quorate.v1.ReplicaState
-	4,  // 50: quorate.v1.ReplicaStatus.role:type_name -> quorate.v1.ReplicaRole
-	66, // 51: quorate.v1.ReplicaStatus.leaders_seen:type_name -> quorate.v1.LeaderSeen
-	65, // 52: quorate.v1.ReplicaStatus.members:type_name -> quorate.v1.MemberStatus
-	64, // 53: quorate.v1.ReplicaStatus.trapped_timers:type_name -> quorate.v1.TrappedTimer
-	63, // 54: quorate.v1.ReplicaStatus.retained_events:type_name -> quorate.v1.RetainedEvents
-	60, // 55: quorate.v1.MemberStatus.member:type_name -> quorate.v1.Member
-	5,  // 56: quorate.v1.Groups.Create:input_type -> quorate.v1.CreateGroupRequest
-	7,  // 57: quorate.v1.Groups.List:input_type -> quorate.v1.ListGroupsRequest
-	9,  // 58: quorate.v1.Groups.Describe:input_type -> quorate.v1.DescribeGroupRequest
-	16, // 59: quorate.v1.Groups.Delete:input_type -> quorate.v1.DeleteGroupRequest
-	18, // 60: quorate.v1.Groups.Undelete:input_type -> quorate.v1.UndeleteGroupRequest
-	20, // 61: quorate.v1.Groups.DeleteRetention:input_type -> quorate.v1.DeleteRetentionRequest
-	22, // 62: quorate.v1.Groups.Snapshot:input_type -> quorate.v1.SnapshotGroupRequest
-	24, // 63: quorate.v1.Groups.ChangeMembers:input_type -> quorate.v1.ChangeMembersRequest
-	27, // 64: quorate.v1.Groups.Transfer:input_type -> quorate.v1.TransferGroupRequest
-	29, // 65: quorate.v1.Groups.SetPriority:input_type -> quorate.v1.SetPriorityRequest
-	31, // 66: quorate.v1.Groups.Recover:input_type -> quorate.v1.RecoverGroupRequest
-	33, // 67: quorate.v1.Groups.Upgrade:input_type -> quorate.v1.UpgradeGroupRequest
-	35, // 68: quorate.v1.Groups.VerifyUpgrade:input_type -> quorate.v1.VerifyUpgradeRequest
-	39, // 69: quorate.v1.Groups.Rollback:input_type -> quorate.v1.RollbackGroupRequest
-	41, // 70: quorate.v1.Groups.CancelUpgrade:input_type -> quorate.v1.CancelUpgradeRequest
-	43, // 71: quorate.v1.Groups.Unfreeze:input_type -> quorate.v1.UnfreezeGroupRequest
-	45, // 72: quorate.v1.Groups.SetPoisonPolicy:input_type -> quorate.v1.SetPoisonPolicyRequest
-	47, // 73: quorate.v1.Groups.SetCheckpoints:input_type -> quorate.v1.SetCheckpointsRequest
-	13, // 74: quorate.v1.Groups.Reconfigure:input_type -> quorate.v1.ReconfigureGroupRequest
-	52, // 75: quorate.v1.Groups.SetPlacement:input_type -> quorate.v1.SetGroupPlacementRequest
-	74, // 76: quorate.v1.Groups.Ranges:input_type -> quorate.v1.ListRangesRequest
-	75, // 77: quorate.v1.Groups.Shard:input_type -> quorate.v1.ShardGroupRequest
-	76, // 78: quorate.v1.Groups.Split:input_type -> quorate.v1.SplitRangeRequest
-	77, // 79: quorate.v1.Groups.Merge:input_type -> quorate.v1.MergeRangesRequest
-	78, // 80: quorate.v1.Groups.StopResharding:input_type -> quorate.v1.StopReshardingRequest
-	79, // 81: quorate.v1.Groups.ReplaceRange:input_type -> quorate.v1.ReplaceRangeRequest
-	80, // 82: quorate.v1.Groups.Outbox:input_type -> quorate.v1.GetOutboxRequest
-	81, // 83: quorate.v1.Groups.HoldOutbox:input_type -> quorate.v1.HoldOutboxRequest
-	82, // 84: quorate.v1.Groups.ReleaseOutbox:input_type -> quorate.v1.ReleaseOutboxRequest
-	83, // 85: quorate.v1.Groups.DropMessages:input_type -> quorate.v1.DropMessagesRequest
-	6,  // 86: quorate.v1.Groups.Create:output_type -> quorate.v1.CreateGroupResponse
-	8,  // 87: quorate.v1.Groups.List:output_type -> quorate.v1.ListGroupsResponse
-	10, // 88: quorate.v1.Groups.Describe:output_type -> quorate.v1.DescribeGroupResponse
-	17, // 89: quorate.v1.Groups.Delete:output_type -> quorate.v1.DeleteGroupResponse
-	19, // 90: quorate.v1.Groups.Undelete:output_type -> quorate.v1.UndeleteGroupResponse
-	21, // 91: quorate.v1.Groups.DeleteRetention:output_type -> quorate.v1.DeleteRetentionResponse
-	23, // 92: quorate.v1.Groups.Snapshot:output_type -> quorate.v1.SnapshotGroupResponse
-	26, // 93: quorate.v1.Groups.ChangeMembers:output_type -> quorate.v1.ChangeMembersResponse
-	28, // 94: quorate.v1.Groups.Transfer:output_type -> quorate.v1.TransferGroupResponse
-	30, // 95: quorate.v1.Groups.SetPriority:output_type -> quorate.v1.SetPriorityResponse
-	32, // 96: quorate.v1.Groups.Recover:output_type -> quorate.v1.RecoverGroupResponse
-	34, // 97: quorate.v1.Groups.Upgrade:output_type -> quorate.v1.UpgradeGroupResponse
-	36, // 98: quorate.v1.Groups.VerifyUpgrade:output_type -> quorate.v1.VerifyUpgradeResponse
-	40, // 99: quorate.v1.Groups.Rollback:output_type -> quorate.v1.RollbackGroupResponse
-	42, // 100: quorate.v1.Groups.CancelUpgrade:output_type -> quorate.v1.CancelUpgradeResponse
-	44, // 101: quorate.v1.Groups.Unfreeze:output_type -> quorate.v1.UnfreezeGroupResponse
-	46, // 102: quorate.v1.Groups.SetPoisonPolicy:output_type -> quorate.v1.SetPoisonPolicyResponse
-	48, // 103: quorate.v1.Groups.SetCheckpoints:output_type -> quorate.v1.SetCheckpointsResponse
-	14, // 104: quorate.v1.Groups.Reconfigure:output_type -> quorate.v1.ReconfigureGroupResponse
-	53, // 105: quorate.v1.Groups.SetPlacement:output_type -> quorate.v1.SetGroupPlacementResponse
-	84, // 106: quorate.v1.Groups.Ranges:output_type -> quorate.v1.ListRangesResponse
-	85, // 107: quorate.v1.Groups.Shard:output_type -> quorate.v1.ShardGroupResponse
-	86, // 108: quorate.v1.Groups.Split:output_type -> quorate.v1.SplitRangeResponse
-	87, // 109: quorate.v1.Groups.Merge:output_type -> quorate.v1.MergeRangesResponse
-	88, // 110: quorate.v1.Groups.StopResharding:output_type -> quorate.v1.StopReshardingResponse
-	89, // 111: quorate.v1.Groups.ReplaceRange:output_type -> quorate.v1.ReplaceRangeResponse
-	90, // 112: quorate.v1.Groups.Outbox:output_type -> quorate.v1.GetOutboxResponse
-	91, // 113: quorate.v1.Groups.HoldOutbox:output_type -> quorate.v1.HoldOutboxResponse
-	92, // 114: quorate.v1.Groups.ReleaseOutbox:output_type -> quorate.v1.ReleaseOutboxResponse
-	93, // 115: quorate.v1.Groups.DropMessages:output_type -> quorate.v1.DropMessagesResponse
-	86, // [86:116] is the sub-list for method output_type
-	56, // [56:86] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	65, // 0: quorate.v1.CreateGroupRequest.limits:type_name -> quorate.v1.GroupLimits
+	71, // 1: quorate.v1.CreateGroupRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
+	53, // 2: quorate.v1.CreateGroupRequest.spread:type_name -> quorate.v1.Spread
+	72, // 3: quorate.v1.CreateGroupRequest.sharding:type_name -> quorate.v1.ShardingOptions
+	58, // 4: quorate.v1.CreateGroupResponse.group:type_name -> quorate.v1.Group
+	55, // 5: quorate.v1.CreateGroupResponse.warnings:type_name -> quorate.v1.PlacementNote
+	58, // 6: quorate.v1.ListGroupsResponse.groups:type_name -> quorate.v1.Group
+	58, // 7: quorate.v1.DescribeGroupResponse.group:type_name -> quorate.v1.Group
+	66, // 8: quorate.v1.DescribeGroupResponse.replica:type_name -> quorate.v1.ReplicaStatus
+	12, // 9: quorate.v1.DescribeGroupResponse.upgrades:type_name -> quorate.v1.Upgrade
+	16, // 10: quorate.v1.Upgrade.outcome:type_name -> quorate.v1.UpgradeOutcome
+	13, // 11: quorate.v1.Upgrade.settings:type_name -> quorate.v1.SettingsChange
+	65, // 12: quorate.v1.SettingsChange.limits:type_name -> quorate.v1.GroupLimits
+	65, // 13: quorate.v1.ReconfigureGroupRequest.limits:type_name -> quorate.v1.GroupLimits
+	58, // 14: quorate.v1.ReconfigureGroupResponse.group:type_name -> quorate.v1.Group
+	58, // 15: quorate.v1.UndeleteGroupResponse.group:type_name -> quorate.v1.Group
+	26, // 16: quorate.v1.ChangeMembersRequest.set:type_name -> quorate.v1.MemberSet
+	58, // 17: quorate.v1.ChangeMembersResponse.group:type_name -> quorate.v1.Group
+	64, // 18: quorate.v1.RecoverGroupResponse.members:type_name -> quorate.v1.Member
+	58, // 19: quorate.v1.UpgradeGroupResponse.group:type_name -> quorate.v1.Group
+	42, // 20: quorate.v1.VerifyUpgradeResponse.differences:type_name -> quorate.v1.UpgradeDifference
+	41, // 21: quorate.v1.VerifyUpgradeResponse.breaking_changes:type_name -> quorate.v1.BreakingChange
+	40, // 22: quorate.v1.CheckRowsResponse.problems:type_name -> quorate.v1.RowProblem
+	0,  // 23: quorate.v1.RowProblem.kind:type_name -> quorate.v1.RowProblemKind
+	73, // 24: quorate.v1.UpgradeDifference.before:type_name -> quorate.v1.Outcome
+	73, // 25: quorate.v1.UpgradeDifference.after:type_name -> quorate.v1.Outcome
+	58, // 26: quorate.v1.RollbackGroupResponse.group:type_name -> quorate.v1.Group
+	58, // 27: quorate.v1.CancelUpgradeResponse.group:type_name -> quorate.v1.Group
+	71, // 28: quorate.v1.SetCheckpointsRequest.checkpoints:type_name -> quorate.v1.CheckpointMode
+	58, // 29: quorate.v1.SetCheckpointsResponse.group:type_name -> quorate.v1.Group
+	53, // 30: quorate.v1.GroupPlacement.spread:type_name -> quorate.v1.Spread
+	53, // 31: quorate.v1.SetGroupPlacementRequest.spread:type_name -> quorate.v1.Spread
+	54, // 32: quorate.v1.SetGroupPlacementResponse.placement:type_name -> quorate.v1.GroupPlacement
+	55, // 33: quorate.v1.SetGroupPlacementResponse.warnings:type_name -> quorate.v1.PlacementNote
+	74, // 34: quorate.v1.Group.kind:type_name -> quorate.v1.MachineKind
+	64, // 35: quorate.v1.Group.members:type_name -> quorate.v1.Member
+	65, // 36: quorate.v1.Group.limits:type_name -> quorate.v1.GroupLimits
+	63, // 37: quorate.v1.Group.change:type_name -> quorate.v1.MembersChange
+	71, // 38: quorate.v1.Group.checkpoints:type_name -> quorate.v1.CheckpointMode
+	62, // 39: quorate.v1.Group.alarms:type_name -> quorate.v1.Alarm
+	61, // 40: quorate.v1.Group.node_alarms:type_name -> quorate.v1.NodeAlarm
+	60, // 41: quorate.v1.Group.source:type_name -> quorate.v1.GroupSource
+	1,  // 42: quorate.v1.Group.phase:type_name -> quorate.v1.GroupPhase
+	54, // 43: quorate.v1.Group.placement:type_name -> quorate.v1.GroupPlacement
+	75, // 44: quorate.v1.Group.sharding:type_name -> quorate.v1.Sharding
+	59, // 45: quorate.v1.Group.range:type_name -> quorate.v1.RangeMembership
+	76, // 46: quorate.v1.RangeMembership.partitioning:type_name -> quorate.v1.Partitioning
+	77, // 47: quorate.v1.RangeMembership.policy:type_name -> quorate.v1.ShardingPolicy
+	2,  // 48: quorate.v1.Alarm.kind:type_name -> quorate.v1.AlarmKind
+	64, // 49: quorate.v1.MembersChange.wanted:type_name -> quorate.v1.Member
+	3,  // 50: quorate.v1.Member.role:type_name -> quorate.v1.MemberRole
+	4,  // 51: quorate.v1.ReplicaStatus.state:type_name -> quorate.v1.ReplicaState
+	5,  // 52: quorate.v1.ReplicaStatus.role:type_name -> quorate.v1.ReplicaRole
+	70, // 53: quorate.v1.ReplicaStatus.leaders_seen:type_name -> quorate.v1.LeaderSeen
+	69, // 54: quorate.v1.ReplicaStatus.members:type_name -> quorate.v1.MemberStatus
+	68, // 55: quorate.v1.ReplicaStatus.trapped_timers:type_name -> quorate.v1.TrappedTimer
+	67, // 56: quorate.v1.ReplicaStatus.retained_events:type_name -> quorate.v1.RetainedEvents
+	64, // 57: quorate.v1.MemberStatus.member:type_name -> quorate.v1.Member
+	6,  // 58: quorate.v1.Groups.Create:input_type -> quorate.v1.CreateGroupRequest
+	8,  // 59: quorate.v1.Groups.List:input_type -> quorate.v1.ListGroupsRequest
+	10, // 60: quorate.v1.Groups.Describe:input_type -> quorate.v1.DescribeGroupRequest
+	17, // 61: quorate.v1.Groups.Delete:input_type -> quorate.v1.DeleteGroupRequest
+	19, // 62: quorate.v1.Groups.Undelete:input_type -> quorate.v1.UndeleteGroupRequest
+	21, // 63: quorate.v1.Groups.DeleteRetention:input_type -> quorate.v1.DeleteRetentionRequest
+	23, // 64: quorate.v1.Groups.Snapshot:input_type -> quorate.v1.SnapshotGroupRequest
+	25, // 65: quorate.v1.Groups.ChangeMembers:input_type -> quorate.v1.ChangeMembersRequest
+	28, // 66: quorate.v1.Groups.Transfer:input_type -> quorate.v1.TransferGroupRequest
+	30, // 67: quorate.v1.Groups.SetPriority:input_type -> quorate.v1.SetPriorityRequest
+	32, // 68: quorate.v1.Groups.Recover:input_type -> quorate.v1.RecoverGroupRequest
+	34, // 69: quorate.v1.Groups.Upgrade:input_type -> quorate.v1.UpgradeGroupRequest
+	36, // 70: quorate.v1.Groups.VerifyUpgrade:input_type -> quorate.v1.VerifyUpgradeRequest
+	38, // 71: quorate.v1.Groups.CheckRows:input_type -> quorate.v1.CheckRowsRequest
+	43, // 72: quorate.v1.Groups.Rollback:input_type -> quorate.v1.RollbackGroupRequest
+	45, // 73: quorate.v1.Groups.CancelUpgrade:input_type -> quorate.v1.CancelUpgradeRequest
+	47, // 74: quorate.v1.Groups.Unfreeze:input_type -> quorate.v1.UnfreezeGroupRequest
+	49, // 75: quorate.v1.Groups.SetPoisonPolicy:input_type -> quorate.v1.SetPoisonPolicyRequest
+	51, // 76: quorate.v1.Groups.SetCheckpoints:input_type -> quorate.v1.SetCheckpointsRequest
+	14, // 77: quorate.v1.Groups.Reconfigure:input_type -> quorate.v1.ReconfigureGroupRequest
+	56, // 78: quorate.v1.Groups.SetPlacement:input_type -> quorate.v1.SetGroupPlacementRequest
+	78, // 79: quorate.v1.Groups.Ranges:input_type -> quorate.v1.ListRangesRequest
+	79, // 80: quorate.v1.Groups.Shard:input_type -> quorate.v1.ShardGroupRequest
+	80, // 81: quorate.v1.Groups.Split:input_type -> quorate.v1.SplitRangeRequest
+	81, // 82: quorate.v1.Groups.Merge:input_type -> quorate.v1.MergeRangesRequest
+	82, // 83: quorate.v1.Groups.StopResharding:input_type -> quorate.v1.StopReshardingRequest
+	83, // 84: quorate.v1.Groups.ReplaceRange:input_type -> quorate.v1.ReplaceRangeRequest
+	84, // 85: quorate.v1.Groups.Outbox:input_type -> quorate.v1.GetOutboxRequest
+	85, // 86: quorate.v1.Groups.HoldOutbox:input_type -> quorate.v1.HoldOutboxRequest
+	86, // 87: quorate.v1.Groups.ReleaseOutbox:input_type -> quorate.v1.ReleaseOutboxRequest
+	87, // 88: quorate.v1.Groups.DropMessages:input_type -> quorate.v1.DropMessagesRequest
+	7,  // 89: quorate.v1.Groups.Create:output_type -> quorate.v1.CreateGroupResponse
+	9,  // 90: quorate.v1.Groups.List:output_type -> quorate.v1.ListGroupsResponse
+	11, // 91: quorate.v1.Groups.Describe:output_type -> quorate.v1.DescribeGroupResponse
+	18, // 92: quorate.v1.Groups.Delete:output_type -> quorate.v1.DeleteGroupResponse
+	20, // 93: quorate.v1.Groups.Undelete:output_type -> quorate.v1.UndeleteGroupResponse
+	22, // 94: quorate.v1.Groups.DeleteRetention:output_type -> quorate.v1.DeleteRetentionResponse
+	24, // 95: quorate.v1.Groups.Snapshot:output_type -> quorate.v1.SnapshotGroupResponse
+	27, // 96: quorate.v1.Groups.ChangeMembers:output_type -> quorate.v1.ChangeMembersResponse
+	29, // 97: quorate.v1.Groups.Transfer:output_type -> quorate.v1.TransferGroupResponse
+	31, // 98: quorate.v1.Groups.SetPriority:output_type -> quorate.v1.SetPriorityResponse
+	33, // 99: quorate.v1.Groups.Recover:output_type -> quorate.v1.RecoverGroupResponse
+	35, // 100: quorate.v1.Groups.Upgrade:output_type -> quorate.v1.UpgradeGroupResponse
+	37, // 101: quorate.v1.Groups.VerifyUpgrade:output_type -> quorate.v1.VerifyUpgradeResponse
+	39, // 102: quorate.v1.Groups.CheckRows:output_type -> quorate.v1.CheckRowsResponse
+	44, // 103: quorate.v1.Groups.Rollback:output_type -> quorate.v1.RollbackGroupResponse
+	46, // 104: quorate.v1.Groups.CancelUpgrade:output_type -> quorate.v1.CancelUpgradeResponse
+	48, // 105: quorate.v1.Groups.Unfreeze:output_type -> quorate.v1.UnfreezeGroupResponse
+	50, // 106: quorate.v1.Groups.SetPoisonPolicy:output_type -> quorate.v1.SetPoisonPolicyResponse
+	52, // 107: quorate.v1.Groups.SetCheckpoints:output_type -> quorate.v1.SetCheckpointsResponse
+	15, // 108: quorate.v1.Groups.Reconfigure:output_type -> quorate.v1.ReconfigureGroupResponse
+	57, // 109: quorate.v1.Groups.SetPlacement:output_type -> quorate.v1.SetGroupPlacementResponse
+	88, // 110: quorate.v1.Groups.Ranges:output_type -> quorate.v1.ListRangesResponse
+	89, // 111: quorate.v1.Groups.Shard:output_type -> quorate.v1.ShardGroupResponse
+	90, // 112: quorate.v1.Groups.Split:output_type -> quorate.v1.SplitRangeResponse
+	91, // 113: quorate.v1.Groups.Merge:output_type -> quorate.v1.MergeRangesResponse
+	92, // 114: quorate.v1.Groups.StopResharding:output_type -> quorate.v1.StopReshardingResponse
+	93, // 115: quorate.v1.Groups.ReplaceRange:output_type -> quorate.v1.ReplaceRangeResponse
+	94, // 116: quorate.v1.Groups.Outbox:output_type -> quorate.v1.GetOutboxResponse
+	95, // 117: quorate.v1.Groups.HoldOutbox:output_type -> quorate.v1.HoldOutboxResponse
+	96, // 118: quorate.v1.Groups.ReleaseOutbox:output_type -> quorate.v1.ReleaseOutboxResponse
+	97, // 119: quorate.v1.Groups.DropMessages:output_type -> quorate.v1.DropMessagesResponse
+	89, // [89:120] is the sub-list for method output_type
+	58, // [58:89] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_quorate_v1_groups_proto_init() }
@@ -5794,18 +6116,19 @@ func file_quorate_v1_groups_proto_init() {
 	file_quorate_v1_groups_proto_msgTypes[15].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[31].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[33].OneofWrappers = []any{}
-	file_quorate_v1_groups_proto_msgTypes[47].OneofWrappers = []any{}
-	file_quorate_v1_groups_proto_msgTypes[56].OneofWrappers = []any{}
-	file_quorate_v1_groups_proto_msgTypes[57].OneofWrappers = []any{}
-	file_quorate_v1_groups_proto_msgTypes[58].OneofWrappers = []any{}
+	file_quorate_v1_groups_proto_msgTypes[36].OneofWrappers = []any{}
+	file_quorate_v1_groups_proto_msgTypes[50].OneofWrappers = []any{}
 	file_quorate_v1_groups_proto_msgTypes[59].OneofWrappers = []any{}
+	file_quorate_v1_groups_proto_msgTypes[60].OneofWrappers = []any{}
+	file_quorate_v1_groups_proto_msgTypes[61].OneofWrappers = []any{}
+	file_quorate_v1_groups_proto_msgTypes[62].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_quorate_v1_groups_proto_rawDesc), len(file_quorate_v1_groups_proto_rawDesc)),
-			NumEnums:      5,
-			NumMessages:   62,
+			NumEnums:      6,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

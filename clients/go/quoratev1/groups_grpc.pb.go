@@ -32,6 +32,7 @@ const (
 	Groups_Recover_FullMethodName         = "/quorate.v1.Groups/Recover"
 	Groups_Upgrade_FullMethodName         = "/quorate.v1.Groups/Upgrade"
 	Groups_VerifyUpgrade_FullMethodName   = "/quorate.v1.Groups/VerifyUpgrade"
+	Groups_CheckRows_FullMethodName       = "/quorate.v1.Groups/CheckRows"
 	Groups_Rollback_FullMethodName        = "/quorate.v1.Groups/Rollback"
 	Groups_CancelUpgrade_FullMethodName   = "/quorate.v1.Groups/CancelUpgrade"
 	Groups_Unfreeze_FullMethodName        = "/quorate.v1.Groups/Unfreeze"
@@ -111,6 +112,10 @@ type GroupsClient interface {
 	// after the latest snapshot with both the current and the candidate version, and compares each command's outcomes. A
 	// node runs one verification at a time. Must be called on the leader.
 	VerifyUpgrade(ctx context.Context, in *VerifyUpgradeRequest, opts ...grpc.CallOption) (*VerifyUpgradeResponse, error)
+	// Checks the stored rows of a typed plugin against another version. If the two descriptions put a table at risk, the
+	// leader migrates a view of its store without changing it, and reads that table. Call it for each range of a sharded
+	// group. Must be called on the leader.
+	CheckRows(ctx context.Context, in *CheckRowsRequest, opts ...grpc.CallOption) (*CheckRowsResponse, error)
 	// Returns a group to the version that it ran before the latest upgrade that has not been rolled back. Fails with
 	// `NOTHING_TO_ROLL_BACK` if there is no such upgrade, and otherwise behaves like `Upgrade`.
 	Rollback(ctx context.Context, in *RollbackGroupRequest, opts ...grpc.CallOption) (*RollbackGroupResponse, error)
@@ -295,6 +300,16 @@ func (c *groupsClient) VerifyUpgrade(ctx context.Context, in *VerifyUpgradeReque
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(VerifyUpgradeResponse)
 	err := c.cc.Invoke(ctx, Groups_VerifyUpgrade_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupsClient) CheckRows(ctx context.Context, in *CheckRowsRequest, opts ...grpc.CallOption) (*CheckRowsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckRowsResponse)
+	err := c.cc.Invoke(ctx, Groups_CheckRows_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -531,6 +546,10 @@ type GroupsServer interface {
 	// after the latest snapshot with both the current and the candidate version, and compares each command's outcomes. A
 	// node runs one verification at a time. Must be called on the leader.
 	VerifyUpgrade(context.Context, *VerifyUpgradeRequest) (*VerifyUpgradeResponse, error)
+	// Checks the stored rows of a typed plugin against another version. If the two descriptions put a table at risk, the
+	// leader migrates a view of its store without changing it, and reads that table. Call it for each range of a sharded
+	// group. Must be called on the leader.
+	CheckRows(context.Context, *CheckRowsRequest) (*CheckRowsResponse, error)
 	// Returns a group to the version that it ran before the latest upgrade that has not been rolled back. Fails with
 	// `NOTHING_TO_ROLL_BACK` if there is no such upgrade, and otherwise behaves like `Upgrade`.
 	Rollback(context.Context, *RollbackGroupRequest) (*RollbackGroupResponse, error)
@@ -629,6 +648,9 @@ func (UnimplementedGroupsServer) Upgrade(context.Context, *UpgradeGroupRequest) 
 }
 func (UnimplementedGroupsServer) VerifyUpgrade(context.Context, *VerifyUpgradeRequest) (*VerifyUpgradeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method VerifyUpgrade not implemented")
+}
+func (UnimplementedGroupsServer) CheckRows(context.Context, *CheckRowsRequest) (*CheckRowsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckRows not implemented")
 }
 func (UnimplementedGroupsServer) Rollback(context.Context, *RollbackGroupRequest) (*RollbackGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Rollback not implemented")
@@ -932,6 +954,24 @@ func _Groups_VerifyUpgrade_Handler(srv interface{}, ctx context.Context, dec fun
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(GroupsServer).VerifyUpgrade(ctx, req.(*VerifyUpgradeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Groups_CheckRows_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckRowsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupsServer).CheckRows(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Groups_CheckRows_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupsServer).CheckRows(ctx, req.(*CheckRowsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1300,6 +1340,10 @@ var Groups_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "VerifyUpgrade",
 			Handler:    _Groups_VerifyUpgrade_Handler,
+		},
+		{
+			MethodName: "CheckRows",
+			Handler:    _Groups_CheckRows_Handler,
 		},
 		{
 			MethodName: "Rollback",

@@ -33,6 +33,8 @@ impl_api_request! {
         name by authorize_group, plugin by authorize_plugin_use;
     v1::VerifyUpgradeRequest => VerifyUpgrade audit group(name),
         name by authorize_group, plugin by authorize_plugin_use;
+    v1::CheckRowsRequest => CheckRows audit_failures group(name),
+        name by authorize_group, plugin by authorize_plugin_use;
     v1::RollbackGroupRequest => RollbackGroup audit_failures group(name), name by authorize_group;
     v1::CancelUpgradeRequest => CancelUpgrade audit_failures group(name), name by authorize_group;
     v1::UnfreezeGroupRequest => UnfreezeGroup audit group(name), name by authorize_group;
@@ -317,6 +319,18 @@ service!(
                 let probe = Bytes::from_static(DESCRIBE_QUERY);
                 let verified = self.node.versions.verify(&name, &plugin, probe, deadline).await?;
                 Ok(verification::response(verified).await)
+            })
+            .await
+        }
+
+        async fn check_rows(
+            &self,
+            request: Request<v1::CheckRowsRequest>,
+        ) -> Result<Response<v1::CheckRowsResponse>, Status> {
+            self.handle(request, |request, deadline| async move {
+                let name: GroupName = validate::name("name", &request.name)?;
+                let plugin: PluginReference = validate::name("plugin", &request.plugin)?;
+                crate::row_check::check(&self.node.versions, &name, &plugin, deadline).await
             })
             .await
         }

@@ -38,6 +38,7 @@ mod proxies;
 mod ranges;
 mod redact;
 mod reload;
+mod row_check;
 mod serve;
 mod service;
 mod submit_stream;

@@ -35,7 +35,7 @@ fn compare(current: Option<Bytes>, candidate: Option<Bytes>) -> Result<Option<Ve
 }
 
 /// Parses a version's reply to `$describe`. Returns `None` for an untyped plugin.
-fn description(version: &str, reply: Option<Bytes>) -> Result<Option<Description>, String> {
+pub(super) fn description(version: &str, reply: Option<Bytes>) -> Result<Option<Description>, String> {
     match reply.map(|json| Description::parse(&json)) {
         Some(Ok(description)) => Ok(Some(description)),
         None | Some(Err(ParseError::NotADescription(_))) => Ok(None),

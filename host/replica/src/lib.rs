@@ -67,7 +67,7 @@ pub use read_set::ReadInterval;
 pub use replica::{
     BackgroundCheckpoint, ChangedKeys, CheckpointResult, EntryResult, FIRST_UPGRADE_TIMER,
     PreparedCheckpoint, REPEATED_UPGRADE_TIMER, Replica, ReplicaStart, StateSync, UsedInstance,
-    fire_upgrade_timer,
+    fire_upgrade_timer, try_migration,
 };
 
 #[cfg(any(test, fuzzing))]

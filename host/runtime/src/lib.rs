@@ -113,7 +113,7 @@ pub use start::{RunningNode, StartError};
 pub use storage_admission::StorageAdmission;
 pub use thread_priority::configure_tokio_workers;
 pub use traces::{Span, Traces, current_trace, in_trace};
-pub use versions::{Verification, Versions};
+pub use versions::{MigratedStore, Trial, Verification, Versions};
 pub use view::{
     AppliedCommand, Consistency, CreateGroup, GroupView, LeaderTerm, LeadershipTransferResult, MemberView,
     MembersChangeView, NodeStatus, NodeView, QueryResult, RecoveryResult, ReplicaRole, ReplicaState,

@@ -5,24 +5,24 @@ use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture, stream::BoxStream};
 use quorate_proto::v1::{
     BatchRequest, BatchResponse, CancelUpgradeRequest, CancelUpgradeResponse, CatchUpRequest,
-    CatchUpResponse, ChangeMembersRequest, ChangeMembersResponse, CloseSessionRequest, CloseSessionResponse,
-    ClusterVersionRequest, ClusterVersionResponse, CreateGroupRequest, CreateGroupResponse,
-    DeleteGroupRequest, DeleteGroupResponse, DeleteRetentionRequest, DeleteRetentionResponse,
-    DescribeGroupRequest, DescribeGroupResponse, DrainNodeRequest, DrainNodeResponse, FinalizeClusterRequest,
-    FinalizeClusterResponse, KeepSessionRequest, KeepSessionResponse, ListGroupsRequest, ListGroupsResponse,
-    ListNodesRequest, ListNodesResponse, ListPluginsRequest, ListPluginsResponse, NodeStatusRequest,
-    NodeStatusResponse, OpenSessionRequest, OpenSessionResponse, QueryRequest, QueryResponse,
-    ReconfigureGroupRequest, ReconfigureGroupResponse, RecoverGroupRequest, RecoverGroupResponse,
-    RemoveNodeRequest, RemoveNodeResponse, RemovePluginRequest, RemovePluginResponse, RollbackGroupRequest,
-    RollbackGroupResponse, SetCheckpointsRequest, SetCheckpointsResponse, SetGroupPlacementRequest,
-    SetGroupPlacementResponse, SetNodeLabelsRequest, SetNodeLabelsResponse, SetNodeUseRequest,
-    SetNodeUseResponse, SetPoisonPolicyRequest, SetPoisonPolicyResponse, SetPriorityRequest,
-    SetPriorityResponse, SnapshotGroupRequest, SnapshotGroupResponse, SubmitRequest, SubmitResponse,
-    SubmitStreamRequest, SubmitStreamResponse, TransferGroupRequest, TransferGroupResponse,
-    UndeleteGroupRequest, UndeleteGroupResponse, UnfreezeGroupRequest, UnfreezeGroupResponse,
-    UpgradeGroupRequest, UpgradeGroupResponse, UploadPluginRequest, UploadPluginResponse,
-    VerifyUpgradeRequest, VerifyUpgradeResponse, WatchRequest, WatchResponse, commands_server, groups_server,
-    nodes_server, plugins_server,
+    CatchUpResponse, ChangeMembersRequest, ChangeMembersResponse, CheckRowsRequest, CheckRowsResponse,
+    CloseSessionRequest, CloseSessionResponse, ClusterVersionRequest, ClusterVersionResponse,
+    CreateGroupRequest, CreateGroupResponse, DeleteGroupRequest, DeleteGroupResponse, DeleteRetentionRequest,
+    DeleteRetentionResponse, DescribeGroupRequest, DescribeGroupResponse, DrainNodeRequest,
+    DrainNodeResponse, FinalizeClusterRequest, FinalizeClusterResponse, KeepSessionRequest,
+    KeepSessionResponse, ListGroupsRequest, ListGroupsResponse, ListNodesRequest, ListNodesResponse,
+    ListPluginsRequest, ListPluginsResponse, NodeStatusRequest, NodeStatusResponse, OpenSessionRequest,
+    OpenSessionResponse, QueryRequest, QueryResponse, ReconfigureGroupRequest, ReconfigureGroupResponse,
+    RecoverGroupRequest, RecoverGroupResponse, RemoveNodeRequest, RemoveNodeResponse, RemovePluginRequest,
+    RemovePluginResponse, RollbackGroupRequest, RollbackGroupResponse, SetCheckpointsRequest,
+    SetCheckpointsResponse, SetGroupPlacementRequest, SetGroupPlacementResponse, SetNodeLabelsRequest,
+    SetNodeLabelsResponse, SetNodeUseRequest, SetNodeUseResponse, SetPoisonPolicyRequest,
+    SetPoisonPolicyResponse, SetPriorityRequest, SetPriorityResponse, SnapshotGroupRequest,
+    SnapshotGroupResponse, SubmitRequest, SubmitResponse, SubmitStreamRequest, SubmitStreamResponse,
+    TransferGroupRequest, TransferGroupResponse, UndeleteGroupRequest, UndeleteGroupResponse,
+    UnfreezeGroupRequest, UnfreezeGroupResponse, UpgradeGroupRequest, UpgradeGroupResponse,
+    UploadPluginRequest, UploadPluginResponse, VerifyUpgradeRequest, VerifyUpgradeResponse, WatchRequest,
+    WatchResponse, commands_server, groups_server, nodes_server, plugins_server,
 };
 use quorate_proto::v1::{
     DropMessagesRequest, DropMessagesResponse, GetOutboxRequest, GetOutboxResponse, HoldOutboxRequest,
@@ -156,6 +156,7 @@ pub(in crate::tests) struct FakeHandlers {
     pub(in crate::tests) set_priority: FakeMethod<SetPriorityRequest, SetPriorityResponse>,
     pub(in crate::tests) upgrade: FakeMethod<UpgradeGroupRequest, UpgradeGroupResponse>,
     pub(in crate::tests) verify_upgrade: FakeMethod<VerifyUpgradeRequest, VerifyUpgradeResponse>,
+    pub(in crate::tests) check_rows: FakeMethod<CheckRowsRequest, CheckRowsResponse>,
     pub(in crate::tests) rollback: FakeMethod<RollbackGroupRequest, RollbackGroupResponse>,
     pub(in crate::tests) cancel_upgrade: FakeMethod<CancelUpgradeRequest, CancelUpgradeResponse>,
     pub(in crate::tests) unfreeze: FakeMethod<UnfreezeGroupRequest, UnfreezeGroupResponse>,
@@ -314,6 +315,7 @@ impl groups_server::Groups for Services {
         recover => recover: RecoverGroupRequest, RecoverGroupResponse;
         upgrade => upgrade: UpgradeGroupRequest, UpgradeGroupResponse;
         verify_upgrade => verify_upgrade: VerifyUpgradeRequest, VerifyUpgradeResponse;
+        check_rows => check_rows: CheckRowsRequest, CheckRowsResponse;
         rollback => rollback: RollbackGroupRequest, RollbackGroupResponse;
         cancel_upgrade => cancel_upgrade: CancelUpgradeRequest, CancelUpgradeResponse;
         unfreeze => unfreeze: UnfreezeGroupRequest, UnfreezeGroupResponse;

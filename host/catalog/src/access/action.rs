@@ -109,6 +109,7 @@ actions! {
     RecoverGroup = "quorate.v1.Groups/Recover", Requirement::Operator;
     UpgradeGroup = "quorate.v1.Groups/Upgrade", Requirement::Role(Publish);
     VerifyUpgrade = "quorate.v1.Groups/VerifyUpgrade", Requirement::Role(Publish);
+    CheckRows = "quorate.v1.Groups/CheckRows", Requirement::Role(Publish);
     RollbackGroup = "quorate.v1.Groups/Rollback", Requirement::Role(Publish);
     CancelUpgrade = "quorate.v1.Groups/CancelUpgrade", Requirement::Role(Publish);
     UnfreezeGroup = "quorate.v1.Groups/Unfreeze", Requirement::Role(Publish);

@@ -3,12 +3,15 @@
 
 use super::{CheckpointResult, EntryResult, Machine, Replica, ReplicaStart, store};
 use crate::{
-    CommittedEntry, ReplicaFault,
+    CommittedEntry, Overlay, ReplicaFault,
     checkpoint_policy::LogGrowth,
     digest::EntryDigest,
     execution::EntryTables,
     overlay::EmptyRangeCache,
-    ports::{ActivationRecord, ActivePlugin, AppliedPoint, Plugin, QuotaFull, SnapshotInfo, StoreChanges},
+    ports::{
+        ActivationRecord, ActivePlugin, AppliedPoint, Plugin, QuotaFull, SnapshotInfo, StoreChanges,
+        StoreView,
+    },
 };
 use bytes::Bytes;
 use quorate_proto::entry::{Activation, EntryBody, Order};
@@ -65,6 +68,29 @@ fn plan_migration(
             "its state has version {to}, the group's has version {from}, and it does not export `upgrade`"
         ))
     }
+}
+
+/// Upgrades a view of a store machine at `point` to another plugin, without writing anything. `start` must have the
+/// plugin of that point. The inner error says why the migration failed.
+///
+/// # Errors
+/// If the host fails.
+pub fn try_migration(
+    start: &ReplicaStart,
+    point: &AppliedPoint,
+    view: Arc<dyn StoreView>,
+    plugin: Arc<dyn Plugin>,
+    plugin_digest: PluginDigest,
+) -> Result<Result<Overlay, String>, ReplicaFault> {
+    let active_plugin = Some(ActivePlugin { plugin: plugin_digest, state_version: plugin.state_version() });
+    let limits = start.settings_at(point).limits.clone();
+    let next = ReplicaStart { plugin, plugin_digest, limits, ..start.clone() };
+    let mut after = AppliedPoint { active_plugin, ..point.clone() };
+    let migrated = match plan_migration(start.plugin.as_ref(), next.plugin.as_ref(), true) {
+        Ok(migration) => store::migrate_view(start, &next, migration, &mut after, view)?,
+        Err(failure) => Err(failure),
+    };
+    Ok(migrated.map_err(|failure| failure[..failure.floor_char_boundary(FAILURE_BYTES_MAX)].to_owned()))
 }
 
 /// The result of a successful migration to a new plugin or new settings.

@@ -17,6 +17,7 @@ mod synced_state;
 mod undo;
 mod upgrade_timer;
 
+pub use activation::try_migration;
 pub use background::{BackgroundCheckpoint, PreparedCheckpoint};
 pub use changed_keys::ChangedKeys;
 pub use start::{CheckpointResult, EntryResult, ReplicaStart};

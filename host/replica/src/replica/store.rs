@@ -9,7 +9,7 @@ use crate::{
     overlay::EmptyRangeCache,
     ports::{
         AppliedPoint, Call, CallFailure, GroupLimits, Outcome, PendingTimers, QuotaFull, StoreChanges,
-        StoreGrowth,
+        StoreGrowth, StoreView,
     },
     snapshot_source::open_snapshot,
     store_snapshot::load_pairs,
@@ -266,11 +266,22 @@ pub(super) fn migrate(
     }
     let view = next.state.view().map_err(ReplicaFault::context("taking a view of the state"))?;
     let view = next.plugin_view(point, view);
+    Ok(migrate_view(previous, next, migration, point, view)?.map(Overlay::into_changes))
+}
+
+/// Runs the upgrade timer and the migration on the plugin's view of a store, and returns that view with their changes.
+pub(super) fn migrate_view(
+    previous: &ReplicaStart,
+    next: &ReplicaStart,
+    migration: StateMigration,
+    point: &mut AppliedPoint,
+    view: Arc<dyn StoreView>,
+) -> Result<Result<Overlay, String>, ReplicaFault> {
     let overlay = match fire_upgrade_timer(next, previous.plugin.requests_upgrade_timer(), point, view)? {
         Ok(overlay) => overlay,
         Err(failure) => return Ok(Err(failure.to_string())),
     };
-    let StateMigration::Migrate { from } = migration else { return Ok(Ok(overlay.into_changes())) };
+    let StateMigration::Migrate { from } = migration else { return Ok(Ok(overlay)) };
     let migrated =
         ApplyInstance::start(next, point.range.as_ref())?.migrate_store(point.position(), from, overlay);
     let (migrated, mut overlay) = migrated.map_err(ReplicaFault::context("migrating the state"))?;
@@ -281,7 +292,7 @@ pub(super) fn migrate(
         return Ok(Err(refusal));
     }
     overlay.commit_command();
-    Ok(Ok(overlay.into_changes()))
+    Ok(Ok(overlay))
 }
 
 /// Charges the current call of an upgrade to the reserve of a full group, or returns why it does not fit.

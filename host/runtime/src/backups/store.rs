@@ -1,11 +1,7 @@
 //! Reads the keys and values of a store machine without calling its plugin.
 
-use super::{Backups, TransferKind, TransferPermit, not_ready};
-use crate::{
-    Deadline, RequestError, clock,
-    replicas::{ApplyWork, LocalReplica, StoreState},
-    requests::rate_exceeded,
-};
+use super::{Backups, TransferKind, TransferPermit};
+use crate::{Deadline, RequestError, clock, replicas::StoreState, requests::rate_exceeded};
 use bytes::Bytes;
 use quorate_node::{
     quotas::{Meter, Traffic},
@@ -14,7 +10,6 @@ use quorate_node::{
 use quorate_replica::ports::{ActivationRecord, HostFault, KeyRange, SCAN_BYTES_MAX, ScanRange, StoreView};
 use quorate_types::{Bounds, GroupId, Location, MachineKind, Partitioning, RangeRefusal, Route, TenantName};
 use std::{cell::Cell, sync::Arc};
-use tokio::{sync::oneshot, time::timeout};
 
 /// The fuel of one read, and of each pair that a scan returns. As for a plugin, each byte costs one more unit.
 const READ_FUEL: u64 = 2_000;
@@ -137,7 +132,7 @@ impl Backups {
         deadline: Deadline,
     ) -> Result<StoreReader, RequestError> {
         let replica = self.router.replica(range)?;
-        let StoreState { point, view } = view_store(&replica, deadline).await?;
+        let StoreState { point, view } = replica.view_store(deadline).await?;
         let state = point.range.as_deref();
         Ok(StoreReader {
             range,
@@ -190,16 +185,6 @@ impl Backups {
         }
         shared.limiter.admit_query(clock::monotonic).map_err(|exceeded| rate_exceeded(shared, exceeded))?;
         self.requests.barrier(range, deadline).await?;
-        Ok(Some((view_store(&replica, deadline).await?, shared.meter.clone())))
-    }
-}
-
-async fn view_store(replica: &LocalReplica, deadline: Deadline) -> Result<StoreState, RequestError> {
-    let (reply, state) = oneshot::channel();
-    replica.apply(ApplyWork::ViewStore(reply));
-    match timeout(deadline.remaining(), state).await {
-        Ok(Ok(Ok(state))) => Ok(state),
-        Ok(Ok(Err(fault))) => Err(RequestError::QueryFailed { detail: fault.to_string() }),
-        Ok(Err(_)) | Err(_) => Err(not_ready(replica.shared.group, "its replica is busy or has stopped")),
+        Ok(Some((replica.view_store(deadline).await?, shared.meter.clone())))
     }
 }

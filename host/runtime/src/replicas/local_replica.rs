@@ -1,10 +1,11 @@
 //! Defines the shared state of a local replica, and the handle through which other threads reach it.
 
 use super::{
-    ApplyQueue, ApplyWork, Caller, applied_index::AppliedIndex, events::Events, plugin_log::PluginLog,
+    ApplyQueue, ApplyWork, Caller, StoreState, applied_index::AppliedIndex, events::Events,
+    plugin_log::PluginLog,
 };
 use crate::{
-    clock,
+    Deadline, RequestError, clock,
     counters::{ActiveGroups, Activity, GroupCounters},
     view::{ReplicaState, SnapshotFailureView},
     waiters::PendingRead,
@@ -329,6 +330,20 @@ impl LocalReplica {
     /// Appends work to the apply worker's queue.
     pub(crate) fn apply(&self, work: impl Into<ApplyWork>) {
         self.apply.clone().send(work.into());
+    }
+
+    /// Takes a view of a store machine's store between two entries.
+    pub(crate) async fn view_store(&self, deadline: Deadline) -> Result<StoreState, RequestError> {
+        let (reply, state) = tokio::sync::oneshot::channel();
+        self.apply(ApplyWork::ViewStore(reply));
+        match tokio::time::timeout(deadline.remaining(), state).await {
+            Ok(Ok(Ok(state))) => Ok(state),
+            Ok(Ok(Err(fault))) => Err(RequestError::QueryFailed { detail: fault.to_string() }),
+            Ok(Err(_)) | Err(_) => {
+                let detail = "its replica is busy or has stopped".to_owned();
+                Err(RequestError::GroupNotReady { group: self.shared.group, detail })
+            }
+        }
     }
 
     /// Queues reads, to be answered once `index` is applied.

@@ -1,9 +1,11 @@
 //! Requests plugin upgrades and reconfigurations of groups through the catalog, and verifies plugin versions
 //! beforehand.
 
+mod trial;
 mod verification_queue;
 mod verify;
 
+pub use trial::{MigratedStore, Trial};
 pub(crate) use verification_queue::VerificationQueue;
 pub use verify::Verification;
 

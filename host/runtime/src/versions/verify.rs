@@ -1,7 +1,7 @@
 //! Verifies a plugin version before an upgrade, by replaying the log in an in-memory copy of the group. See
 //! [`quorate_replica::shadow`].
 
-use super::Versions;
+use super::{Versions, verification_queue::VerificationSlot};
 use crate::{Deadline, RequestError, plugins::PluginFailure, replicas::LocalReplica};
 use bytes::Bytes;
 use quorate_catalog::{Group, plugin_sources};
@@ -15,10 +15,15 @@ use quorate_replica::{
 use quorate_transport::spawn_blocking_on;
 use quorate_types::{CodeId, GroupName, MachineKind, PluginDigest, PluginReference};
 use std::{
+    fmt::Display,
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::OwnedSemaphorePermit,
+    time::{sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
 
 /// The size limit of the snapshot that a verification loads. It is held in memory twice, once per version.
 const SHADOW_SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
@@ -36,7 +41,7 @@ const SHADOW_RUN_MAX: Duration = Duration::from_secs(20);
 const CONTENDED_REPLAY_MAX: Duration = Duration::from_secs(2);
 /// Waiting in the queue and replaying may each take `1 / SHADOW_DEADLINE_DIVISOR` of the time left until the
 /// deadline, which leaves time for the response.
-const SHADOW_DEADLINE_DIVISOR: u32 = 2;
+pub(super) const SHADOW_DEADLINE_DIVISOR: u32 = 2;
 /// The polling interval for a plugin that is being fetched.
 const FETCH_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -49,6 +54,46 @@ pub struct Verification {
     /// empty state. A reply is absent if the plugin rejected the query or trapped. Plugins with in-memory
     /// state are not queried, so their replies are absent too.
     pub probe_replies: [Option<Bytes>; 2],
+}
+
+/// A group with its leading replica, and a version to which it may upgrade.
+pub(super) struct Candidate {
+    name: GroupName,
+    reference: String,
+    pub(super) group: Group,
+    pub(super) replica: Arc<LocalReplica>,
+    pub(super) running: (PluginDigest, Arc<dyn Plugin>),
+    pub(super) next: (PluginDigest, Arc<dyn Plugin>),
+}
+
+impl Candidate {
+    pub(super) fn unverified(&self, detail: &dyn Display) -> RequestError {
+        let (name, reference) = (self.name.clone(), self.reference.clone());
+        RequestError::UpgradeUnverified { name, reference, detail: detail.to_string() }
+    }
+}
+
+/// The right to run a verification. The work holds it until it ends, even if the request was canceled.
+pub(super) struct Turn {
+    _permit: OwnedSemaphorePermit,
+    slot: VerificationSlot,
+    stopping: CancellationToken,
+}
+
+impl Turn {
+    pub(super) fn may_continue(&self, started: Instant, deadline: Deadline) -> bool {
+        let must_yield = started.elapsed() >= CONTENDED_REPLAY_MAX && self.slot.has_other_tenants();
+        !deadline.remaining().is_zero() && !must_yield && !self.stopping.is_cancelled()
+    }
+}
+
+pub(super) fn probe_replies(
+    candidate: &Candidate,
+    probe: &Bytes,
+) -> Result<[Option<Bytes>; 2], ReplicaFault> {
+    let Candidate { group, running, next, .. } = candidate;
+    let reply = |(digest, plugin): &(_, _)| probe_reply(plugin, *digest, &group.limits, probe);
+    Ok(if group.kind == MachineKind::Memory { [None, None] } else { [reply(running)?, reply(next)?] })
 }
 
 /// Runs a query on an empty state, and returns the reply if there is one.
@@ -86,11 +131,33 @@ impl Versions {
         probe: Bytes,
         deadline: Deadline,
     ) -> Result<Verification, RequestError> {
-        let unverified = |detail: String| RequestError::UpgradeUnverified {
-            name: name.clone(),
-            reference: reference.to_string(),
-            detail,
-        };
+        let candidate = Arc::new(self.load_candidate(name, reference, deadline).await?);
+        let turn = self.take_turn(&candidate, deadline).await?;
+        let run = self.prepare_shadow_run(&candidate).map_err(|detail| candidate.unverified(&detail))?;
+        let replay_deadline =
+            deadline.at_most((deadline.remaining() / SHADOW_DEADLINE_DIVISOR).min(SHADOW_RUN_MAX));
+        let probed = candidate.clone();
+        let task = spawn_blocking_on(&self.background.handle(), move || -> Result<_, ShadowFailure> {
+            let probe_replies = probe_replies(&probed, &probe)?;
+            let mut started: Option<Instant> = None;
+            let report = run.run(SHADOW_LIMITS, &mut || {
+                turn.may_continue(*started.get_or_insert_with(Instant::now), replay_deadline)
+            })?;
+            Ok(Verification { report, probe_replies })
+        });
+        match task.await {
+            Ok(verified) => verified.map_err(|failure| candidate.unverified(&failure)),
+            Err(error) => Err(candidate.unverified(&format!("the verification task failed: {error}"))),
+        }
+    }
+
+    /// Finds the group's leading replica, and loads both versions.
+    pub(super) async fn load_candidate(
+        &self,
+        name: &GroupName,
+        reference: &PluginReference,
+        deadline: Deadline,
+    ) -> Result<Candidate, RequestError> {
         self.catalog.find_record(name, deadline).await?;
         // For a sharded group, verify on the first range (shard), because that is the one that an upgrade
         // starts with.
@@ -113,48 +180,32 @@ impl Versions {
             let (name, reference) = (name.clone(), reference.to_string());
             return Err(RequestError::UpgradeRefused { name, reference, detail });
         }
-        let slot = self.verifications.reserve(name.tenant()).ok_or_else(|| {
-            unverified("another verification for the same tenant is in progress on this node".to_owned())
+        let (name, reference) = (name.clone(), reference.to_string());
+        let unverified = |detail| RequestError::UpgradeUnverified {
+            name: name.clone(),
+            reference: reference.clone(),
+            detail,
+        };
+        let code = replica.shared.progress().plugin;
+        let next = self.load_plugin(&group, CodeId { plugin: next_digest, ..code }, deadline).await;
+        let next = (next_digest, next.map_err(unverified)?);
+        let running = (code.plugin, self.load_plugin(&group, code, deadline).await.map_err(unverified)?);
+        Ok(Candidate { name, reference, group, replica, running, next })
+    }
+
+    pub(super) async fn take_turn(
+        &self,
+        candidate: &Candidate,
+        deadline: Deadline,
+    ) -> Result<Turn, RequestError> {
+        let slot = self.verifications.reserve(candidate.name.tenant()).ok_or_else(|| {
+            candidate.unverified(&"another verification for the same tenant is in progress on this node")
         })?;
-        let next_code = CodeId { plugin: next_digest, ..replica.shared.progress().plugin };
-        let next = self.load_plugin(&group, next_code, deadline).await.map_err(unverified)?;
         let permit = slot.acquire_permit(deadline.remaining() / SHADOW_DEADLINE_DIVISOR).await;
         let permit = permit.ok_or_else(|| {
-            unverified("timed out waiting for other tenants' verifications on this node".to_owned())
+            candidate.unverified(&"timed out waiting for other tenants' verifications on this node")
         })?;
-        let running = replica.shared.progress().plugin;
-        let plugin = self.load_plugin(&group, running, deadline).await.map_err(unverified)?;
-        let run = self
-            .prepare_shadow_run(&group, &replica, (running.plugin, plugin), (next_digest, next))
-            .map_err(unverified)?;
-        let replay_deadline =
-            deadline.at_most((deadline.remaining() / SHADOW_DEADLINE_DIVISOR).min(SHADOW_RUN_MAX));
-        let stopping = self.stopping.clone();
-        let task = spawn_blocking_on(&self.background.handle(), move || -> Result<_, ShadowFailure> {
-            // Hold the permit until the replay ends, even if the request was canceled.
-            let _permit = permit;
-            let probe_replies = match kind {
-                MachineKind::Memory => [None, None],
-                MachineKind::Store => [
-                    probe_reply(&run.start.plugin, run.start.plugin_digest, &run.start.limits, &probe)?,
-                    probe_reply(&run.candidate, run.candidate_digest, &run.start.limits, &probe)?,
-                ],
-            };
-            let mut started: Option<Instant> = None;
-            let report = run.run(SHADOW_LIMITS, &mut || {
-                let has_used_share =
-                    started.get_or_insert_with(Instant::now).elapsed() >= CONTENDED_REPLAY_MAX;
-                let must_stop =
-                    replay_deadline.remaining().is_zero() || (has_used_share && slot.has_other_tenants());
-                !must_stop && !stopping.is_cancelled()
-            })?;
-            Ok(Verification { report, probe_replies })
-        });
-        match task.await {
-            Ok(Ok(verification)) => Ok(verification),
-            Ok(Err(failure)) => Err(unverified(failure.to_string())),
-            Err(error) => Err(unverified(format!("the verification task failed: {error}"))),
-        }
+        Ok(Turn { _permit: permit, slot, stopping: self.stopping.clone() })
     }
 
     /// Loads the plugin, and fetches it from another node first if necessary. Returns the reason on failure.
@@ -187,13 +238,8 @@ impl Versions {
 
     /// Prepares a replay up to the replica's applied index, or returns the reason why no meaningful replay is
     /// possible.
-    fn prepare_shadow_run(
-        &self,
-        group: &Group,
-        replica: &LocalReplica,
-        (running, plugin): (PluginDigest, Arc<dyn Plugin>),
-        (candidate_digest, candidate): (PluginDigest, Arc<dyn Plugin>),
-    ) -> Result<ShadowRun, String> {
+    fn prepare_shadow_run(&self, candidate: &Candidate) -> Result<ShadowRun, String> {
+        let replica = &candidate.replica;
         let shared = &replica.shared;
         let base = shared.snapshots.latest();
         let bytes = base.as_ref().map_or_else(|| shared.progress().size.total_bytes(), |base| base.bytes);
@@ -219,6 +265,14 @@ impl Versions {
                 activation.index
             ));
         }
+        let failed_activations = later_activation.map(|activation| activation.index).into_iter().collect();
+        let (start, (candidate_digest, candidate)) = (self.copy_start(candidate), candidate.next.clone());
+        Ok(ShadowRun { start, base, candidate, candidate_digest, last_index, failed_activations })
+    }
+
+    /// Returns the parts of a replica with the running version, an empty store, and no log of its plugin.
+    pub(super) fn copy_start(&self, Candidate { group, replica, running, .. }: &Candidate) -> ReplicaStart {
+        let (shared, (running, plugin)) = (&replica.shared, running.clone());
         let initial = if group.is_initial_member(shared.replica) {
             AppliedPoint {
                 poison: Poison::freezing_after(group.freeze_after_traps),
@@ -229,7 +283,7 @@ impl Versions {
             AppliedPoint::joining()
         };
         let snapshots: Arc<dyn Snapshots> = shared.snapshots.clone();
-        let start = ReplicaStart {
+        ReplicaStart {
             group: shared.info.clone(),
             limits: group.limits.clone(),
             initial_settings: group.initial_settings(),
@@ -243,8 +297,6 @@ impl Versions {
             log_sink: Arc::new(NoLogSink),
             initial,
             checkpoint_policy: self.checkpoints,
-        };
-        let failed_activations = later_activation.map(|activation| activation.index).into_iter().collect();
-        Ok(ShadowRun { start, base, candidate, candidate_digest, last_index, failed_activations })
+        }
     }
 }

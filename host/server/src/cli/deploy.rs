@@ -19,7 +19,11 @@ use super::{
     output::{Output, Report, note},
     server,
     stop::stop_on_signals,
-    typed::{compatibility, timers},
+    typed::{
+        compatibility,
+        rows::{self, Occasion},
+        timers,
+    },
 };
 use bytes::Bytes;
 use clap::Args;
@@ -73,7 +77,7 @@ pub(crate) struct DeployArguments {
     /// Show the plan, and change nothing.
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
-    /// Upgrade a typed plugin even if it has breaking changes, or cannot be checked for them.
+    /// Upgrade a typed plugin even if it has breaking changes or would lose rows, or cannot be checked for that.
     #[arg(long)]
     accept_differences: bool,
     /// Create an empty group even if a deleted group of that name is retained, which then cannot be undeleted.
@@ -199,7 +203,7 @@ async fn deploy(arguments: &DeployArguments, output: Output) -> Result<(), Failu
             return Err(Failure::new(reason::INTERRUPTED, message).remedy("run it again to see the new plan"));
         }
     }
-    apply_all(&client, &built, &links, &plan, output).await?;
+    apply_all(&client, &built, &links, &plan, arguments, output).await?;
     if output.is_json() { output.print(&DeployReport { applied: true, ..report }) } else { Ok(()) }
 }
 
@@ -316,6 +320,7 @@ async fn apply_all(
     built: &[Built],
     links: &[Links],
     plan: &Plan,
+    arguments: &DeployArguments,
     output: Output,
 ) -> Result<(), Failure> {
     // All uploads come first, so that no group changes if the nodes refuse a plugin.
@@ -325,6 +330,16 @@ async fn apply_all(
             let uploaded = apply::upload(client, plan, &plugin.component).await;
             uploaded.map_err(|failure| in_context(&format!("plugin {}", plan.name), failure))?;
         }
+    }
+    for group in plan.groups().filter(|group| group.upgrades() && !arguments.accept_differences) {
+        let findings = rows::check(client, &group.name, &group.plugin).await.map_err(|failure| {
+            Failure::new(reason::UPGRADE_UNVERIFIED, format!("failed to check the rows of {}", group.name))
+                .cause(failure.message)
+                .remedy("fix the cause and retry, or use --accept-differences to proceed without this check")
+        })?;
+        let warnings =
+            findings.unwrap_or_default().judge(&group.name, &group.plugin, Occasion::Verification)?;
+        rows::warn(&group.name, &warnings);
     }
     for &plugin in &plan.order.plugins {
         let senders: Vec<Sender<'_>> = plan

@@ -23,6 +23,7 @@ mod traps;
 mod versions;
 
 pub(super) use members::wait_for_members;
+pub(super) use ranges::range_names;
 pub(super) use retention::parse_size;
 pub(super) use settings::reconfigure;
 

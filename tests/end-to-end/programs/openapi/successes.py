@@ -126,6 +126,7 @@ assert json("Consumers.Delete", group=group, name="billing")["deleted"]
 node = json("Groups.Describe", name=group)["group"]["members"][0]["node"]
 json("Groups.Snapshot", name=group)
 json("Groups.VerifyUpgrade", name=group, plugin="test/counter@next")
+json("Groups.CheckRows", name=group, plugin="test/counter@next")
 json("Groups.Upgrade", name=group, plugin="test/counter@next")
 wait_until("the group is upgraded", lambda: all("outcome" in upgrade for upgrade in upgrades(group)))
 json("Groups.Rollback", name=group)

@@ -25,14 +25,28 @@ const EDIT: &str = r"
 /// timers. A group can upgrade between it and the probe without a migration.
 #[must_use]
 pub fn editor() -> Vec<u8> {
+    editor_of_version(PROBE_STATE_VERSION).query("(call $err (i32.const 0) (i32.const 0))").bytes()
+}
+
+/// Returns an [`editor`] that answers every query with a description. Its migration changes nothing.
+#[must_use]
+pub fn described_editor(state_version: u32, description: &str) -> Vec<u8> {
+    /// Above all that a call allocates.
+    const ADDRESS: u32 = 16 << 16;
+    editor_of_version(state_version)
+        .pages(18)
+        .module(&format!("{EDIT} (data (i32.const {ADDRESS}) {description:?})"))
+        .query(&format!("(call $ok (i32.const {ADDRESS}) (i32.const {}))", description.len()))
+        .bytes()
+}
+
+fn editor_of_version(state_version: u32) -> Guest {
     const OK: &str = "(call $ok (i32.const 0) (i32.const 0))";
     Guest::store()
         .module(EDIT)
         .apply(&format!("(call $edit (local.get $ptr) (i32.add (local.get $ptr) (local.get $len))) {OK}"))
-        .query("(call $err (i32.const 0) (i32.const 0))")
         .timers(OK)
-        .upgrade(&format!("(i32.const {PROBE_STATE_VERSION})"), OK)
-        .bytes()
+        .upgrade(&format!("(i32.const {state_version})"), OK)
 }
 
 /// Returns the command of the [`editor`] that puts a pair, or deletes the key if `value` is empty.

@@ -9,6 +9,7 @@ mod keys;
 mod kv;
 mod routes;
 mod row;
+mod row_check;
 #[cfg(test)]
 mod tests;
 mod typed;
@@ -17,6 +18,7 @@ mod walk;
 pub use inspection::{FailingCalls, Inspection, Revision, failing_since_ms};
 pub use kv::{KV_PROBE_QUERY, is_kv_rejection};
 pub use row::Row;
+pub use row_check::{RowCheck, RowProblem, RowProblemKind};
 pub use typed::SCHEDULED;
 pub use walk::{Cursor, Positions};
 

@@ -22,7 +22,7 @@ const OUTCOMES: [&str; 6] = ["unknown", "reply", "long-reply", "rejection", "tra
 
 /// The bytes that follow a route's prefix.
 pub(super) const INDEXES: u8 = 0;
-const ROWS: u8 = 1;
+pub(super) const ROWS: u8 = 1;
 pub(super) const CALLS: u8 = 2;
 /// Sorts after every part of a key.
 pub(super) const AFTER: u8 = 0xff;

@@ -7,7 +7,7 @@ use super::{
 use std::ops::Range;
 
 /// The prefix of all pairs of a typed plugin that belong to a routing key.
-const ROUTES: [u8; 2] = [0xfe, 1];
+pub(super) const ROUTES: [u8; 2] = [0xfe, 1];
 /// The number of pairs that are read after a jump, most of which may be skipped too.
 const BATCH_PAIRS_MIN: usize = 8;
 /// The number of pairs that are read at once from consecutive rows.

@@ -8,12 +8,12 @@ mod values;
 pub use access::{OpenedMethod, opened_methods};
 pub use indexes::{IndexBuild, index_builds};
 
-use crate::{Description, Method, MethodKind, Type};
+use crate::{Description, Method, MethodKind, Table, Type};
 use std::fmt;
 use values::{Flow, ValueComparison};
 
 /// The maximum number of types, fields and enum values that one comparison visits.
-const STEPS_MAX: usize = 1_000_000;
+pub(crate) const STEPS_MAX: usize = 1_000_000;
 
 /// One incompatibility between two plugin versions. Its text is safe to print to a terminal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,7 +69,7 @@ pub fn breaking_changes(old: &Description, new: Option<&Description>) -> Vec<Bre
             _ => {}
         }
     }
-    // If the state version changes, the migration is responsible for the rows.
+    // If the state version changes, the migration is responsible for the rows, and `RowCheck` examines them.
     for table in old.tables.iter().filter(|_| old.state_version == new.state_version) {
         let subject = format!("table {}", table.name);
         if let Some(next) = new.tables.iter().find(|next| next.name == table.name) {
@@ -104,6 +104,19 @@ pub fn broken_scheduled_methods<'a>(
         Some((method, comparison.changes.drain(..).next()?))
     };
     old.scheduled.iter().filter_map(first_change).collect()
+}
+
+/// Returns whether a row of the old table may not fit the new one, or may have a field that the new one lacks.
+pub(crate) fn rows_may_differ(
+    old: (&Description, &Table),
+    new: (&Description, &Table),
+    steps_left: &mut usize,
+) -> bool {
+    [(&old.1.key, &new.1.key), (&old.1.row, &new.1.row)].into_iter().any(|(written, read)| {
+        // Unlike that of a row, this flow reports removed fields.
+        !ValueComparison::compare(Flow::PendingCall, (old.0, written), (new.0, read), "", steps_left)
+            .is_empty()
+    })
 }
 
 struct Comparison<'a> {

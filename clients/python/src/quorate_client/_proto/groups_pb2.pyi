@@ -10,6 +10,14 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
+class RowProblemKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    ROW_PROBLEM_KIND_UNSPECIFIED: _ClassVar[RowProblemKind]
+    ROW_PROBLEM_KIND_MISFIT: _ClassVar[RowProblemKind]
+    ROW_PROBLEM_KIND_LEFT_BEHIND: _ClassVar[RowProblemKind]
+    ROW_PROBLEM_KIND_UNINDEXED: _ClassVar[RowProblemKind]
+    ROW_PROBLEM_KIND_UNKNOWN_FIELD: _ClassVar[RowProblemKind]
+
 class GroupPhase(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     GROUP_PHASE_UNSPECIFIED: _ClassVar[GroupPhase]
@@ -44,6 +52,11 @@ class ReplicaRole(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     REPLICA_ROLE_CANDIDATE: _ClassVar[ReplicaRole]
     REPLICA_ROLE_LEARNER: _ClassVar[ReplicaRole]
     REPLICA_ROLE_WITNESS: _ClassVar[ReplicaRole]
+ROW_PROBLEM_KIND_UNSPECIFIED: RowProblemKind
+ROW_PROBLEM_KIND_MISFIT: RowProblemKind
+ROW_PROBLEM_KIND_LEFT_BEHIND: RowProblemKind
+ROW_PROBLEM_KIND_UNINDEXED: RowProblemKind
+ROW_PROBLEM_KIND_UNKNOWN_FIELD: RowProblemKind
 GROUP_PHASE_UNSPECIFIED: GroupPhase
 GROUP_PHASE_IMPORTING: GroupPhase
 GROUP_PHASE_DELETED: GroupPhase
@@ -383,6 +396,44 @@ class VerifyUpgradeResponse(_message.Message):
     descriptions_compared: bool
     comparison_failure: str
     def __init__(self, from_index: _Optional[int] = ..., through_index: _Optional[int] = ..., entries: _Optional[int] = ..., commands: _Optional[int] = ..., differing: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[UpgradeDifference, _Mapping]]] = ..., activation_failure: _Optional[str] = ..., stopped: _Optional[str] = ..., breaking_changes: _Optional[_Iterable[_Union[BreakingChange, _Mapping]]] = ..., descriptions_compared: bool = ..., comparison_failure: _Optional[str] = ...) -> None: ...
+
+class CheckRowsRequest(_message.Message):
+    __slots__ = ("name", "plugin")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PLUGIN_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    plugin: str
+    def __init__(self, name: _Optional[str] = ..., plugin: _Optional[str] = ...) -> None: ...
+
+class CheckRowsResponse(_message.Message):
+    __slots__ = ("rows", "problems", "migrates", "stopped", "migration_failure")
+    ROWS_FIELD_NUMBER: _ClassVar[int]
+    PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    MIGRATES_FIELD_NUMBER: _ClassVar[int]
+    STOPPED_FIELD_NUMBER: _ClassVar[int]
+    MIGRATION_FAILURE_FIELD_NUMBER: _ClassVar[int]
+    rows: int
+    problems: _containers.RepeatedCompositeFieldContainer[RowProblem]
+    migrates: bool
+    stopped: bool
+    migration_failure: str
+    def __init__(self, rows: _Optional[int] = ..., problems: _Optional[_Iterable[_Union[RowProblem, _Mapping]]] = ..., migrates: bool = ..., stopped: bool = ..., migration_failure: _Optional[str] = ...) -> None: ...
+
+class RowProblem(_message.Message):
+    __slots__ = ("kind", "table", "rows", "row", "path", "message")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    ROWS_FIELD_NUMBER: _ClassVar[int]
+    ROW_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    kind: RowProblemKind
+    table: str
+    rows: int
+    row: str
+    path: str
+    message: str
+    def __init__(self, kind: _Optional[_Union[RowProblemKind, str]] = ..., table: _Optional[str] = ..., rows: _Optional[int] = ..., row: _Optional[str] = ..., path: _Optional[str] = ..., message: _Optional[str] = ...) -> None: ...
 
 class BreakingChange(_message.Message):
     __slots__ = ("subject", "path", "message", "affects_state")

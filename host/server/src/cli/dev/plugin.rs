@@ -18,7 +18,10 @@ use crate::cli::{
     lines::read_whole,
     local_plugin::COMPONENT_BYTES_MAX,
     output::Output,
-    typed::{ClientFile, ClientKind, describe},
+    typed::{
+        ClientFile, ClientKind, describe,
+        rows::{self, Occasion},
+    },
 };
 use quorate_client::{Client, Consistency, Group};
 use quorate_proto::reason;
@@ -278,6 +281,10 @@ impl DevPlugin {
         if plan.creates() {
             self.histories.insert(plan.name.clone(), History::default());
         }
+        let mut warnings = plan.warnings.clone();
+        if plan.upgrades() {
+            warnings.extend(self.check_rows(client, plan).await?);
+        }
         if let Err(failure) = apply::group(client, plan).await {
             let remedy = match failure.reason.as_str() {
                 reason::UPGRADE_REFUSED => "undo the change",
@@ -306,8 +313,25 @@ impl DevPlugin {
             plugin: plan.plugin.clone(),
             changes: others.map(ToString::to_string).collect(),
             clients: Vec::new(),
-            warnings: plan.warnings.clone(),
+            warnings,
             elapsed_ms,
+        })
+    }
+
+    /// Returns warnings about the stored rows. Refuses a migration that misses some, because it runs only once.
+    async fn check_rows(&self, client: &Client, plan: &GroupPlan) -> Result<Vec<String>, Failure> {
+        let findings = match rows::check(client, &plan.name, &plan.plugin).await {
+            Ok(findings) => findings.unwrap_or_default(),
+            // The upgrade reports it.
+            Err(failure) if failure.reason == reason::UPGRADE_REFUSED => return Ok(Vec::new()),
+            Err(failure) => return Ok(vec![format!("the rows were not checked: {}", failure.message)]),
+        };
+        findings.judge(&plan.name, &plan.plugin, Occasion::Upgrade).map_err(|failure| {
+            failure.remedy(format!(
+                "{}, or {}",
+                rows::MIGRATION_REMEDY,
+                self.reset_remedy(&plan.name.to_string())
+            ))
         })
     }
 

@@ -133,7 +133,7 @@ pub(super) fn failure(kind: &ErrorKind, group: &str, message: String) -> Failure
 }
 
 /// Returns the names of a sharded group's ranges, or the group's own name if it is not sharded.
-pub(super) async fn range_names(client: &Client, name: &GroupName) -> Result<Vec<String>, Failure> {
+pub(in crate::cli) async fn range_names(client: &Client, name: &GroupName) -> Result<Vec<String>, Failure> {
     let name = name.to_string();
     // Ignore errors here. The caller's own request will report them, and that is the request that the audit
     // log should show.

@@ -1,15 +1,19 @@
-//! Refuses an upgrade or a rollback to a version that cannot run the group's pending calls.
+//! Refuses an upgrade or a rollback to a version that cannot run the group's pending calls, or read its rows.
 
 use super::pending::{self, TenantOutboxes};
 use crate::cli::{
     application::order::breaks_commands,
     failure::Failure,
     output::{count, note},
-    typed::{compatibility, pending::PendingCalls},
+    typed::{
+        compatibility,
+        pending::PendingCalls,
+        rows::{self, Occasion},
+    },
 };
 use quorate_client::{Client, Group, MachineKind, Upgrade};
 use quorate_proto::{errors, reason, v1::ExportCatalogRequest};
-use quorate_schema::{MethodKind, broken_scheduled_methods};
+use quorate_schema::{Description, MethodKind, broken_scheduled_methods};
 use quorate_types::{GroupName, PluginReference};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,8 +33,17 @@ pub(super) async fn check(
     else {
         return Ok(());
     };
-    match stranded(client, name, &group, &described.upgrades, target).await {
-        Ok(lines) if !lines.is_empty() => {
+    let occasion = if target.is_some() { Occasion::Upgrade } else { Occasion::Rollback };
+    let check = async {
+        let Some((running, target)) = versions(client, name, &group, &described.upgrades, target).await?
+        else {
+            return Ok(None);
+        };
+        let lines = stranded(client, name, &group, &running, &target).await?;
+        Ok::<_, Failure>(Some((lines, target.to_string())))
+    };
+    match check.await {
+        Ok(Some((lines, _))) if !lines.is_empty() => {
             let version = target.map_or_else(|| "the previous version".to_owned(), ToString::to_string);
             let message = format!("{version} has breaking changes for the pending calls of {name}");
             let failure = Failure::new(reason::CALLS_PENDING, message).cause(lines.join("\n"));
@@ -39,10 +52,12 @@ pub(super) async fn check(
                 errors::CALLS_PENDING.remedy
             )));
         }
-        // The change itself reports these two errors.
-        Err(failure)
-            if ![reason::PLUGIN_NOT_FOUND, reason::PERMISSION_DENIED].contains(&&*failure.reason) =>
-        {
+        Ok(Some((_, plugin))) => match rows::check(client, name, &plugin).await {
+            Ok(findings) => rows::warn(name, &findings.unwrap_or_default().judge(name, &plugin, occasion)?),
+            Err(failure) if is_reported_later(&failure) => {}
+            Err(failure) => note(&format!("warning: the rows were not checked: {}", failure.message)),
+        },
+        Err(failure) if !is_reported_later(&failure) => {
             note(&format!("warning: the pending calls were not checked: {}", failure.message));
         }
         _ => {}
@@ -50,15 +65,20 @@ pub(super) async fn check(
     Ok(())
 }
 
-/// Describes each breaking change that affects a pending call. A pending message only causes a warning, because its
-/// command and callback are unknown, and a busy sender always has one.
-async fn stranded(
+/// Whether the change itself fails with this error.
+fn is_reported_later(failure: &Failure) -> bool {
+    [reason::PLUGIN_NOT_FOUND, reason::PERMISSION_DENIED, reason::UPGRADE_REFUSED].contains(&&*failure.reason)
+}
+
+/// Returns the descriptions that the group's ranges run, and the version that they are to run. Returns `None` if none
+/// is typed, or there is nothing to roll back.
+async fn versions(
     client: &Client,
     name: &GroupName,
     group: &Group,
     upgrades: &[Upgrade],
     target: Option<&PluginReference>,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Option<(Vec<Description>, PluginReference)>, Failure> {
     let mut versions = BTreeSet::from([group.plugin.clone()]);
     if group.sharding.is_some() {
         versions.extend(
@@ -79,8 +99,24 @@ async fn stranded(
         running.extend(compatibility::running(client, name).await?);
     }
     if running.is_empty() {
-        return Ok(Vec::new());
+        return Ok(None);
     }
+    let target = match target {
+        Some(target) => Some(target),
+        None => rollback_target(client, name, group.id).await?,
+    };
+    Ok(target.map(|target| (running, target)))
+}
+
+/// Describes each breaking change that affects a pending call. A pending message only causes a warning, because its
+/// command and callback are unknown, and a busy sender always has one.
+async fn stranded(
+    client: &Client,
+    name: &GroupName,
+    group: &Group,
+    running: &[Description],
+    target: &PluginReference,
+) -> Result<Vec<String>, Failure> {
     let others =
         TenantOutboxes::read_within(client, name.tenant(), client.config().deadline / SEARCH_TIME_DIVISOR)
             .await;
@@ -97,12 +133,7 @@ async fn stranded(
     if !may_have_messages && page.is_none() && inbound.is_empty() {
         return Ok(Vec::new());
     }
-    let target = match target {
-        Some(target) => Some(target),
-        None => rollback_target(client, name, group.id).await?,
-    };
-    let Some(target) = target else { return Ok(Vec::new()) };
-    let new = compatibility::candidate(client, name, &target).await?;
+    let new = compatibility::candidate(client, name, target).await?;
     if running.iter().any(|old| breaks_commands(old, new.as_ref())) {
         for waiting in inbound {
             note(&format!(

@@ -10,6 +10,7 @@ use crate::cli::{
     server,
     typed::{
         compatibility::{self, Compatibility},
+        rows::{self, Occasion},
         timers,
     },
 };
@@ -72,7 +73,7 @@ pub(crate) struct VerifyArguments {
     #[arg(long, conflicts_with = "cancel")]
     pub(crate) verify_only: bool,
     /// Report differing outcomes and breaking changes, but do not treat them as a failure. Without --verify,
-    /// skip the check that the version can run the pending scheduled calls and callbacks.
+    /// skip the checks that the version can read the stored rows and run the pending calls.
     #[arg(long, conflicts_with = "cancel")]
     pub(crate) accept_differences: bool,
 }
@@ -83,7 +84,7 @@ pub(crate) struct RollbackArguments {
     /// The group: tenant/name.
     #[arg(value_name = "GROUP")]
     pub(crate) name: GroupName,
-    /// Skip the check that the previous version can run the pending scheduled calls and callbacks.
+    /// Skip the checks that the previous version can read the stored rows and run the pending calls.
     #[arg(long)]
     pub(crate) accept_differences: bool,
     #[command(flatten)]
@@ -107,6 +108,7 @@ async fn upgrade(arguments: &UpgradeArguments, output: Output) -> Result<(), Fai
         for range in range_names(&client, &arguments.name).await? {
             verify(&client, &arguments.name, &range, plugin, options.accept_differences, output).await?;
         }
+        verify_rows(&client, &arguments.name, &plugin.to_string(), options.accept_differences).await?;
     } else if !options.accept_differences {
         stranded::check(&client, &arguments.name, Some(plugin)).await?;
     }
@@ -143,10 +145,7 @@ async fn verify(
         .with_compatibility(&compatibility);
     output.print(&report)?;
     if let Some(cause) = report.activation_failure() {
-        let message = format!("{plugin} failed to migrate the state of {name}: {cause}");
-        return Err(Failure::new(reason::UPGRADE_DIFFERS, message)
-            .cause("verification ran in a copy of the group, and nothing was changed")
-            .remedy("upload a version that can migrate the state, and upgrade to it"));
+        return Err(migration_failure(name, &plugin.to_string(), cause));
     }
     if accepts_differences {
         return Ok(());
@@ -174,6 +173,38 @@ async fn verify(
             "fix the plugin and upload it as a new version, or use --accept-differences if the \
              differences are intended",
         ))
+}
+
+/// Checks the current rows, which a replay from the latest snapshot does not migrate.
+async fn verify_rows(
+    client: &Client,
+    group: &GroupName,
+    plugin: &str,
+    accepts_differences: bool,
+) -> Result<(), Failure> {
+    let findings = match rows::check(client, group, plugin).await {
+        Err(failure) if accepts_differences => {
+            note(&format!("warning: the rows were not checked: {}", failure.message));
+            return Ok(());
+        }
+        checked => checked?.unwrap_or_default(),
+    };
+    if let Some((range, cause)) = &findings.migration_failure {
+        return Err(migration_failure(range, plugin, cause));
+    }
+    let warnings = if accepts_differences {
+        findings.lines()
+    } else {
+        findings.judge(group, plugin, Occasion::Verification)?
+    };
+    rows::warn(group, &warnings);
+    Ok(())
+}
+
+fn migration_failure(name: &str, plugin: &str, cause: &str) -> Failure {
+    Failure::new(reason::UPGRADE_DIFFERS, format!("{plugin} failed to migrate the state of {name}: {cause}"))
+        .cause("verification ran in a copy of the group, and nothing was changed")
+        .remedy("upload a version that can migrate the state, and upgrade to it")
 }
 
 async fn rollback(arguments: &RollbackArguments, output: Output) -> Result<(), Failure> {

@@ -6,6 +6,7 @@ pub(super) mod compatibility;
 pub(super) mod describe;
 pub(super) mod generate;
 pub(super) mod pending;
+pub(super) mod rows;
 pub(super) mod timers;
 
 pub(super) use client_file::{ClientFile, ClientKind};

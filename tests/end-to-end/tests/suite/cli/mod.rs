@@ -4,5 +4,6 @@ mod basic_workflow;
 mod command_line;
 mod demo;
 mod live_state;
+mod row_checks;
 mod tables;
 mod typed_commands;

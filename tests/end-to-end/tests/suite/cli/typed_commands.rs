@@ -15,7 +15,7 @@ fn run_with_input(cluster: &Cluster, line: &str, input: &str) -> Output {
 
 /// Checks the exit code, and that either stream contains `text`.
 #[track_caller]
-fn assert_output(cluster: &Cluster, line: &str, code: i32, text: &str) -> Output {
+pub(super) fn assert_output(cluster: &Cluster, line: &str, code: i32, text: &str) -> Output {
     let output = run_with_input(cluster, line, "");
     let has_text = output.stdout.contains(text) || output.stderr.contains(text);
     assert!(output.code == code && has_text, "{line}: expected {code} and {text:?}: {output:?}");
@@ -23,7 +23,7 @@ fn assert_output(cluster: &Cluster, line: &str, code: i32, text: &str) -> Output
 }
 
 #[track_caller]
-fn run(cluster: &Cluster, line: &str) -> Output {
+pub(super) fn run(cluster: &Cluster, line: &str) -> Output {
     assert_output(cluster, line, 0, "")
 }
 

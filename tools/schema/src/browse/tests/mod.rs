@@ -3,6 +3,7 @@
 mod inspection;
 mod kv;
 mod paging;
+mod row_check;
 mod typed;
 mod unrouted;
 mod vectors;

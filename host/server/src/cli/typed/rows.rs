@@ -1,0 +1,113 @@
+//! Refuses a change of version that would lose stored rows. Each range's leader checks its own rows.
+
+use crate::cli::{
+    failure::Failure,
+    group::range_names,
+    output::{count, note},
+};
+use quorate_client::{Client, RowProblem, RowProblemKind};
+use quorate_proto::reason;
+use quorate_types::GroupName;
+use std::collections::BTreeMap;
+
+pub(crate) const MIGRATION_REMEDY: &str =
+    "convert or delete these rows in the migration to a higher state version";
+
+/// The command that checks, which determines what it refuses.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    /// `group upgrade --verify` and `deploy`.
+    Verification,
+    Rollback,
+    /// `group upgrade` and `dev`, which only warn about what a rollback can undo.
+    Upgrade,
+}
+
+/// The result for all ranges of a group.
+#[derive(Default)]
+pub(crate) struct RowFindings {
+    /// The first example of each kind in each table, with the number of rows in all ranges.
+    problems: BTreeMap<(String, RowProblemKind), RowProblem>,
+    migrates: bool,
+    is_incomplete: bool,
+    /// The range whose migration failed, and the reason.
+    pub(crate) migration_failure: Option<(String, String)>,
+}
+
+/// Returns `None` if a node is too old to check rows.
+pub(crate) async fn check(
+    client: &Client,
+    group: &GroupName,
+    plugin: &str,
+) -> Result<Option<RowFindings>, Failure> {
+    let mut findings = RowFindings::default();
+    for range in range_names(client, group).await? {
+        let checked = match client.check_rows(&range, plugin).await {
+            Err(error) if error.reason == reason::NOT_FINALIZED => {
+                note(&format!("warning: the rows of {group} were not checked: {}", error.message));
+                return Ok(None);
+            }
+            checked => checked?,
+        };
+        findings.migrates |= checked.migrates;
+        findings.is_incomplete |= checked.stopped;
+        findings.migration_failure =
+            findings.migration_failure.or(checked.migration_failure.map(|cause| (range, cause)));
+        for problem in checked.problems {
+            let known = findings.problems.entry((problem.table.clone(), problem.kind()));
+            known.and_modify(|known| known.rows += problem.rows).or_insert(problem);
+        }
+    }
+    Ok(Some(findings))
+}
+
+impl RowFindings {
+    /// Returns the warnings, or fails if the change must not proceed.
+    pub(crate) fn judge(
+        &self,
+        group: &GroupName,
+        plugin: &str,
+        occasion: Occasion,
+    ) -> Result<Vec<String>, Failure> {
+        let refuses = |problem: &&RowProblem| match problem.kind() {
+            RowProblemKind::UnknownField => false,
+            RowProblemKind::Unindexed => true,
+            RowProblemKind::LeftBehind => self.migrates || occasion == Occasion::Verification,
+            _ => self.migrates || occasion != Occasion::Upgrade,
+        };
+        let refused: Vec<_> = self.problems.values().filter(refuses).map(describe).collect();
+        if refused.is_empty() {
+            return Ok(self.lines());
+        }
+        let remedy = if occasion == Occasion::Rollback {
+            "upgrade to a fixed version that can read these rows"
+        } else {
+            MIGRATION_REMEDY
+        };
+        Err(Failure::new(
+            reason::UPGRADE_DIFFERS,
+            format!("{plugin} would lose rows of {group}, so the group keeps its version"),
+        )
+        .cause(refused.join("\n"))
+        .remedy(format!("{remedy}, or use --accept-differences")))
+    }
+
+    /// Describes all findings.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let incomplete =
+            self.is_incomplete.then(|| "not all rows were checked in time; raise --timeout".to_owned());
+        self.problems.values().map(describe).chain(incomplete).collect()
+    }
+}
+
+/// Prints warnings about the rows of a group.
+pub(crate) fn warn(group: &GroupName, warnings: &[String]) {
+    for warning in warnings {
+        note(&format!("warning: {group}: {warning}"));
+    }
+}
+
+fn describe(RowProblem { table, rows, row, path, message, .. }: &RowProblem) -> String {
+    let subject = if path.is_empty() { "it" } else { path };
+    format!("table {table}, key {row}: {subject} {message} ({})", count(*rows, "row", "rows"))
+}

@@ -1,0 +1,185 @@
+//! Checks stored rows against the description of a version that a group is about to run.
+//!
+//! Only the tables at risk are read: all of them after a migration, and otherwise those whose descriptions differ in a way
+//! that matters. For example, if the new version gives `orders` a required field, each row of `orders` must have it.
+
+use super::{
+    keys::{KeyType, take_text, text},
+    row::bytes_json,
+    typed::{AFTER, ROWS},
+    walk::{ROUTES, split_route},
+};
+use crate::{
+    Description, Table,
+    compare::rows_may_differ,
+    fit::{Fit, field_path},
+};
+use serde_json::Value;
+use std::{collections::BTreeMap, ops::Range};
+
+/// The work for a row is bounded by this much for each of its bytes, and as much again as for this many bytes.
+const STEPS_PER_BYTE: usize = 100;
+const KEY_CHARS_MAX: usize = 100;
+
+/// What a new version would do with some stored rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RowProblemKind {
+    /// Reading the row would trap.
+    Misfit,
+    /// The new version has no such table.
+    LeftBehind,
+    /// The row lacks an indexed field that has a default, so reads would show a value that the index omits.
+    Unindexed,
+    /// The new version would drop a field when it writes the row again.
+    UnknownField,
+}
+
+/// The rows of one table that have one kind of problem. Its text is safe to print to a terminal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowProblem {
+    pub kind: RowProblemKind,
+    pub table: String,
+    pub rows: u64,
+    /// The first such row, such as `7 under the routing key "berlin"`.
+    pub row: String,
+    /// The value in that row, such as `row.total`. Empty for the row as a whole.
+    pub path: String,
+    /// What is wrong with that value, such as `is missing`.
+    pub message: String,
+}
+
+/// The check of one range, or of an unsharded group.
+pub struct RowCheck<'a> {
+    new: &'a Description,
+    /// The tables at risk by name, each with its new definition if there is one.
+    tables: BTreeMap<&'a [u8], Option<&'a Table>>,
+    problems: BTreeMap<(Vec<u8>, RowProblemKind), RowProblem>,
+    rows: u64,
+}
+
+impl<'a> RowCheck<'a> {
+    /// Returns `None` if no table is at risk.
+    #[must_use]
+    pub fn new(old: &'a Description, new: &'a Description) -> Option<Self> {
+        let mut tables = BTreeMap::new();
+        let (mut steps_left, new_tables) = (crate::compare::STEPS_MAX, new.tables.iter());
+        let new_tables: BTreeMap<_, _> = new_tables.map(|table| (&table.name, table)).collect();
+        for table in &old.tables {
+            let next = new_tables.get(&table.name).copied();
+            if next.is_none_or(|next| {
+                old.state_version != new.state_version
+                    || rows_may_differ((old, table), (new, next), &mut steps_left)
+                    || defaulted_fields(new, next)
+                        .any(|field| !defaulted_fields(old, table).any(|old| old == field))
+            }) {
+                tables.insert(table.name.as_bytes(), next);
+            }
+        }
+        (!tables.is_empty()).then_some(Self { new, tables, problems: BTreeMap::new(), rows: 0 })
+    }
+
+    /// Returns the store keys that hold rows.
+    #[must_use]
+    pub fn keys() -> Range<Vec<u8>> {
+        ROUTES.to_vec()..vec![ROUTES[0], ROUTES[1] + 1]
+    }
+
+    /// Checks a pair if it is a row at risk. `hash_bytes` is the length of the hash with which positions start.
+    pub fn visit(&mut self, key: &[u8], value: &[u8], hash_bytes: usize) {
+        let Some((position, name, row_key)) = split_row(key) else { return };
+        let Some(&table) = self.tables.get(&name[..]) else { return };
+        self.rows += 1;
+        let Some((kind, path, message)) = self.examine(table, row_key, value) else { return };
+        let problem = self.problems.entry((name, kind)).or_insert_with_key(|(name, _)| {
+            let key_type = table
+                .map_or_else(|| KeyType::of(&crate::Shape::Text.into()), |table| KeyType::of(&table.key));
+            let key = key_type.decode(row_key).unwrap_or_else(|| bytes_json(row_key));
+            let route = match position.get(hash_bytes..) {
+                None | Some([]) => String::new(),
+                Some(route) => format!(" under the routing key {:.KEY_CHARS_MAX$}", bytes_json(route)),
+            };
+            let (table, row) =
+                (String::from_utf8_lossy(name).into(), format!("{key:.KEY_CHARS_MAX$}{route}"));
+            RowProblem { kind, table, rows: 0, row, path, message }
+        });
+        problem.rows += 1;
+    }
+
+    /// Returns the key at which a scan continues after `key`. It skips the rest of an index, or of a table that is not at risk.
+    #[must_use]
+    pub fn resume_after(&self, key: &[u8]) -> Vec<u8> {
+        let Some((_, rest)) = split_route(key) else { return [key, &[0]].concat() };
+        let route = &key[..key.len() - rest.len()];
+        match (rest.first(), split_row(key)) {
+            (Some(section), _) if *section < ROWS => [route, &[ROWS]].concat(),
+            (_, Some((_, name, _))) if !self.tables.contains_key(&name[..]) => {
+                [route, &[ROWS], &text(&name), &[AFTER]].concat().max([key, &[0]].concat())
+            }
+            _ => [key, &[0]].concat(),
+        }
+    }
+
+    /// Returns the number of rows that were checked, and their problems by table.
+    #[must_use]
+    pub fn finish(self) -> (u64, Vec<RowProblem>) {
+        (self.rows, self.problems.into_values().collect())
+    }
+
+    fn examine(
+        &self,
+        table: Option<&Table>,
+        key: &[u8],
+        value: &[u8],
+    ) -> Option<(RowProblemKind, String, String)> {
+        let Some(table) = table else {
+            let message = "is in a table that the new version lacks";
+            return Some((RowProblemKind::LeftBehind, String::new(), message.to_owned()));
+        };
+        let misfit = |path: String, message: String| Some((RowProblemKind::Misfit, path, message));
+        let mut fit = Fit::new(self.new, STEPS_PER_BYTE * (STEPS_PER_BYTE + key.len() + value.len()));
+        // A text and a 64-bit integer can have the same JSON, but not the same encoding.
+        let key_type = KeyType::of(&table.key);
+        let json = key_type.decode(key).filter(|json| key_type.encode(json, true).as_deref() == Ok(key));
+        let Some(key) = json.and_then(|json| json.parse::<Value>().ok()) else {
+            return misfit("key".to_owned(), format!("is not {}", self.new.type_name(&table.key)));
+        };
+        if let Err(error) = fit.check(&table.key, &key) {
+            return misfit(format!("key{}", error.path), error.message);
+        }
+        let Ok(row) = serde_json::from_slice::<Value>(value) else {
+            return misfit("row".to_owned(), "is not valid JSON".to_owned());
+        };
+        let unknown = match fit.check(&table.row, &row) {
+            Ok(unknown) => unknown,
+            Err(error) => return misfit(format!("row{}", error.path), error.message),
+        };
+        if let Some((index, field)) =
+            defaulted_fields(self.new, table).find(|(_, field)| row.get(field).is_none())
+        {
+            let message = format!("has its default but is not stored, so the index {index} omits the row");
+            return Some((RowProblemKind::Unindexed, format!("row{}", field_path(field)), message));
+        }
+        let message = "is unknown to the new version, which drops it whenever it writes the row";
+        Some((RowProblemKind::UnknownField, format!("row{}", unknown?), message.to_owned()))
+    }
+}
+
+/// Lists the indexed fields that have a default, each after the name of its index.
+fn defaulted_fields<'a>(
+    description: &'a Description,
+    table: &'a Table,
+) -> impl Iterator<Item = (&'a str, &'a str)> {
+    let record = description.record(&table.row);
+    let fields =
+        table.indexes.iter().flat_map(|index| index.fields.iter().map(|field| (&*index.name, &*field.name)));
+    fields.filter(move |(_, name)| {
+        record.and_then(|record| record.field(name)).is_some_and(|field| field.default.is_some())
+    })
+}
+
+/// Splits the store key of a row into its position, its table's name and its encoded key.
+fn split_row(key: &[u8]) -> Option<(Vec<u8>, Vec<u8>, &[u8])> {
+    let (position, rest) = split_route(key)?;
+    let mut rest = rest.strip_prefix(&[ROWS])?;
+    Some((position, take_text(&mut rest)?, rest))
+}

@@ -1,0 +1,138 @@
+//! Tests of the check of stored rows against a new version.
+
+use super::{Group, text};
+use crate::{
+    Description,
+    browse::{RowCheck, RowProblemKind},
+};
+use serde_json::{Value, json};
+
+fn description(tables: &Value) -> Description {
+    let node = json!({"anyOf": [record(&json!({"a": {"$ref": "#/$defs/A"}})), record(&json!({"a": {"$ref": "#/$defs/A"}, "b": {}}))]});
+    let definitions = json!({"A": record(&json!({"next": node}))});
+    Description::parse(json!({"format": 1, "tables": tables, "$defs": definitions}).to_string().as_bytes())
+        .expect("valid")
+}
+
+/// All fields without a default are required.
+fn record(fields: &Value) -> Value {
+    let names =
+        fields.as_object().expect("fields").iter().filter(|(_, field)| field.get("default").is_none());
+    json!({"type": "object", "properties": fields, "required": names.map(|(name, _)| name).collect::<Vec<_>>()})
+}
+
+fn table(row: &Value) -> Value {
+    json!({"key": {"type": "string"}, "row": row})
+}
+
+fn put(group: &mut Group, route: &str, table: &str, key: &str, row: &str) {
+    group.put(route, &[vec![1], text(table.as_bytes()), vec![2], text(key.as_bytes())], row);
+}
+
+/// Returns the problems as text, and the number of pairs that were read.
+fn check(group: &Group, old: &Value, new: &Value) -> (Vec<String>, usize) {
+    let (old, new) = (description(old), description(new));
+    let Some(mut check) = RowCheck::new(&old, &new) else { return (Vec::new(), 0) };
+    let (mut keys, mut reads) = (RowCheck::keys(), 0);
+    while let Some((key, value)) = group.pairs.range(keys.clone()).next() {
+        check.visit(key, value, group.position(b"").len());
+        keys.start = check.resume_after(key);
+        reads += 1;
+    }
+    let problems = check.finish().1.into_iter().map(|problem| {
+        format!(
+            "{:?} {} x{} {}: {} {}",
+            problem.kind, problem.table, problem.rows, problem.row, problem.path, problem.message
+        )
+    });
+    (problems.collect(), reads)
+}
+
+#[test]
+fn forgotten_and_renamed_tables_are_named_and_others_are_skipped() {
+    let mut group = Group { is_hashed: true, ..Group::default() };
+    for key in ["a", "b", "c"] {
+        put(&mut group, "berlin", "converted", key, r#"{"price":1}"#);
+        put(&mut group, "berlin", "forgotten", key, if key == "a" { r#"{"price":1}"# } else { "{}" });
+        put(&mut group, "berlin", "kept", key, "not read");
+        group.put("berlin", &[vec![0], text(b"kept"), text(key.as_bytes())], "an index entry");
+    }
+    put(&mut group, "", "renamed", "z", "{}");
+    let (plain, priced) =
+        (table(&record(&json!({}))), table(&record(&json!({"price": {"type": "integer"}}))));
+    let old =
+        json!({"converted": plain, "empty": plain, "forgotten": plain, "kept": plain, "renamed": plain});
+    let new = json!({"converted": priced, "forgotten": priced, "kept": plain, "other": plain});
+    let problems = [
+        r#"Misfit forgotten x2 "b" under the routing key "berlin": row.price is missing"#,
+        r#"LeftBehind renamed x1 "z":  is in a table that the new version lacks"#,
+    ];
+    assert_eq!(check(&group, &old, &new), (problems.map(String::from).to_vec(), 9));
+    assert_eq!(check(&group, &old, &old), (Vec::new(), 0));
+}
+
+#[test]
+fn each_kind_of_value_is_checked() {
+    let (integer, string) = (json!({"type": "integer"}), json!({"type": "string"}));
+    let format = |format: &str| json!({"type": "string", "format": format});
+    let deep = r#"{"next":{"a":"#.repeat(40) + "1" + &"}}".repeat(40);
+    for (ty, fitting, misfit, expected) in [
+        (integer.clone(), "3", "3.5", "row is 3.5, not integer"),
+        (integer.clone(), "-9007199254740991", "9007199254740992", "not integer"),
+        (json!({"type": "integer", "maximum": 5}), "5", "6", "row is 6, but its maximum is 5"),
+        (json!({"type": "number", "exclusiveMinimum": 0}), "0.1", "0", "its exclusiveMinimum is 0"),
+        (json!({"type": "string", "maxLength": 2}), r#""éé""#, r#""abc""#, "its maxLength is 2"),
+        (json!({"enum": ["a", "b"]}), r#""b""#, r#""\u001b""#, r#"row is "\u001b", not"#),
+        (json!({"type": "integer", "enum": [1, 2]}), "2", "3", "its enum is [1,2]"),
+        (format("uint64"), "7", r#""-1""#, r#"row is "-1", not"#),
+        (format("decimal"), r#""1.50""#, "1.5", "row is 1.5, not"),
+        (format("date-time"), r#""2026-01-02T03:04:05Z""#, r#""today""#, r#"row is "today", not"#),
+        (json!({"type": "array", "items": integer, "minItems": 1}), "[1]", "[]", "its minItems is 1"),
+        (json!({"type": "array", "items": integer}), "[]", "[1,null]", "row[1] is null, not integer"),
+        (
+            json!({"type": "object", "additionalProperties": string}),
+            "{}",
+            r#"{"a b":1}"#,
+            r#"row."a b" is 1"#,
+        ),
+        (json!({"anyOf": [integer, {"type": "null"}]}), "null", "true", "row is true, not integer"),
+        (json!({"anyOf": [integer, record(&json!({"a": string}))]}), "1", r#"{"a":1}"#, "row.a is 1"),
+        (integer.clone(), "1", "{", "row is not valid JSON"),
+        (json!({"anyOf": [integer, {"$ref": "#/$defs/A"}]}), "1", &deep, "is too complex to check"),
+    ] {
+        let mut group = Group::default();
+        put(&mut group, "", "t", "fits", fitting);
+        put(&mut group, "", "t", "misfit", misfit);
+        let (problems, _) = check(&group, &json!({"t": table(&json!({}))}), &json!({"t": table(&ty)}));
+        let [problem] = &problems[..] else { panic!("{ty}: {problems:?}") };
+        assert!(problem.starts_with(r#"Misfit t x1 "misfit""#) && problem.contains(expected), "{problem}");
+    }
+}
+
+#[test]
+fn key_of_another_type_does_not_fit_even_with_the_same_json() {
+    let mut group = Group::default();
+    put(&mut group, "", "t", "12", "1");
+    let new = json!({"t": {"key": {"type": "string", "format": "int64"}, "row": {}}});
+    let (problems, _) = check(&group, &json!({"t": table(&json!({}))}), &new);
+    assert_eq!(problems, [r#"Misfit t x1 "12": key is not int64"#]);
+}
+
+#[test]
+fn index_on_a_default_and_a_dropped_field_are_reported() {
+    let mut group = Group::default();
+    put(&mut group, "", "t", "old", "{}");
+    put(&mut group, "", "t", "new", r#"{"tier":"gold"}"#);
+    let plain = json!({"t": table(&record(&json!({})))});
+    let defaulted = json!({"t": table(&record(&json!({"tier": {"type": "string", "default": "free"}})))});
+    let mut indexed = defaulted.clone();
+    indexed["t"]["indexes"] =
+        json!({"byTier": {"fields": [{"name": "tier", "type": "string"}], "unique": false}});
+    let kinds = |old: &Value, new: &Value| check(&group, old, new).0.join("\n");
+    assert_eq!(kinds(&plain, &defaulted), "");
+    for old in [&plain, &defaulted] {
+        let expected = format!(r#"{:?} t x1 "old": row.tier has its default"#, RowProblemKind::Unindexed);
+        assert!(kinds(old, &indexed).starts_with(&expected));
+    }
+    assert!(kinds(&indexed, &plain).starts_with(r#"UnknownField t x1 "new": row.tier is unknown"#));
+}

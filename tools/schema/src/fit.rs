@@ -1,0 +1,182 @@
+//! Checks a JSON value against a type of a description.
+//!
+//! It checks what every SDK agrees on: shapes, enums, bounds and lengths. Patterns and formats are left to the plugin.
+
+use crate::{
+    Constraints, Description, Record, Shape, Type,
+    listing::label,
+    naming::{printable, quoted},
+};
+use quorate_values::{Bytes, Decimal, Int64, Time, Uint64, safe_integer};
+use serde_json::{Map, Value};
+use std::str::FromStr;
+
+/// The first part of a value that does not fit its type. Its text is safe to print to a terminal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Misfit {
+    /// Such as `.seats[2].row`, or empty for the whole value.
+    pub(crate) path: String,
+    pub(crate) message: String,
+}
+
+/// The path of a field that a value has and its type lacks.
+pub(crate) type UnknownField = Option<String>;
+
+pub(crate) struct Fit<'a> {
+    description: &'a Description,
+    steps_left: usize,
+}
+
+impl<'a> Fit<'a> {
+    /// `steps_max` bounds the work, which nested unions could otherwise make exponential.
+    pub(crate) fn new(description: &'a Description, steps_max: usize) -> Self {
+        Self { description, steps_left: steps_max }
+    }
+
+    pub(crate) fn check(&mut self, ty: &Type, value: &Value) -> Result<UnknownField, Misfit> {
+        self.steps_left = self.steps_left.checked_sub(1).ok_or_else(|| misfit("is too complex to check"))?;
+        let description = self.description;
+        let unknown = match (&ty.shape, value) {
+            (Shape::Any, _) | (Shape::Null | Shape::Nullable(_), Value::Null) => return Ok(None),
+            (Shape::Nullable(inner), _) => return self.check(inner, value),
+            (Shape::Union(members), _) => return self.check_union(members, value),
+            (Shape::Record(id), Value::Object(fields)) => self.check_record(&description[*id], fields)?,
+            (Shape::List(item), Value::Array(items)) => {
+                self.check_items(items.iter().map(|value| (&**item, value)))?
+            }
+            (Shape::Tuple(types), Value::Array(items)) if types.len() == items.len() => {
+                self.check_items(types.iter().zip(items))?
+            }
+            (Shape::Map(item), Value::Object(entries)) => {
+                let mut unknown = None;
+                for (name, value) in entries {
+                    unknown = unknown.or(within(self.check(item, value), || field_path(name))?);
+                }
+                unknown
+            }
+            (Shape::Enum(id), Value::String(text)) if description[*id].values.contains(text) => None,
+            (shape, _) if is_scalar_of(shape, value) => None,
+            _ => return Err(misfit(format!("is {}, not {}", show(value), description.type_name(ty)))),
+        };
+        violated_keyword(&ty.constraints, value).map_or(Ok(unknown), |(keyword, limit)| {
+            Err(misfit(format!("is {}, but its {keyword} is {}", show(value), show(limit))))
+        })
+    }
+
+    fn check_items<'v>(
+        &mut self,
+        items: impl Iterator<Item = (&'v Type, &'v Value)>,
+    ) -> Result<UnknownField, Misfit> {
+        let mut unknown = None;
+        for (index, (ty, value)) in items.enumerate() {
+            unknown = unknown.or(within(self.check(ty, value), || format!("[{index}]"))?);
+        }
+        Ok(unknown)
+    }
+
+    fn check_record(&mut self, record: &Record, fields: &Map<String, Value>) -> Result<UnknownField, Misfit> {
+        self.steps_left = self.steps_left.saturating_sub(record.fields.len());
+        let (mut unknown, mut known) = (None, 0);
+        for field in &record.fields {
+            let value = fields.get(&field.name);
+            known += usize::from(value.is_some());
+            let checked = match value {
+                None | Some(Value::Null) if field.optional => continue,
+                None if field.default.is_some() => continue,
+                None => Err(misfit("is missing")),
+                Some(value) => self.check(&field.ty, value),
+            };
+            unknown = unknown.or(within(checked, || field_path(&field.name))?);
+        }
+        if unknown.is_none() && known < fields.len() {
+            unknown = fields.keys().find(|name| record.field(name).is_none()).map(|name| field_path(name));
+        }
+        Ok(unknown)
+    }
+
+    /// Prefers a member that has all of the value's fields, or else the misfit that lies deepest.
+    fn check_union(&mut self, members: &[Type], value: &Value) -> Result<UnknownField, Misfit> {
+        let mut best = Err(misfit(format!("is {}, which fits none of its alternatives", show(value))));
+        for member in members {
+            match (self.check(member, value), &best) {
+                (Ok(None), _) => return Ok(None),
+                (Err(misfit), _) if self.steps_left == 0 => return Err(misfit),
+                (fitting @ Ok(_), Err(_)) => best = fitting,
+                (Err(misfit), Err(other)) if misfit.path.len() > other.path.len() => best = Err(misfit),
+                _ => {}
+            }
+        }
+        best
+    }
+}
+
+fn is_scalar_of(shape: &Shape, value: &Value) -> bool {
+    fn parses<T: FromStr>(value: &Value) -> bool {
+        value.as_str().is_some_and(|text| text.parse::<T>().is_ok())
+    }
+    match shape {
+        Shape::Boolean => value.is_boolean(),
+        Shape::Integer => safe_integer(value).is_some(),
+        Shape::Float => value.is_number(),
+        Shape::Text => value.is_string(),
+        Shape::Int64 => parses::<Int64>(value) || safe_integer(value).is_some(),
+        Shape::Uint64 => parses::<Uint64>(value) || safe_integer(value).is_some_and(|number| number >= 0),
+        Shape::Decimal => parses::<Decimal>(value),
+        Shape::Bytes => parses::<Bytes>(value),
+        Shape::Time => parses::<Time>(value),
+        _ => false,
+    }
+}
+
+fn violated_keyword<'a>(constraints: &'a Constraints, value: &Value) -> Option<(&'a String, &'a Value)> {
+    let number = || value.as_f64().or_else(|| value.as_str()?.parse().ok());
+    let length = || match value {
+        Value::String(text) => Some(text.chars().count() as u64),
+        Value::Array(items) => Some(items.len() as u64),
+        _ => Some(value.as_object()?.len() as u64),
+    };
+    let violates = |keyword: &str, limit: &Value| {
+        Some(match keyword {
+            "minimum" => number()? < limit.as_f64()?,
+            "maximum" => number()? > limit.as_f64()?,
+            "exclusiveMinimum" => number()? <= limit.as_f64()?,
+            "exclusiveMaximum" => number()? >= limit.as_f64()?,
+            "minLength" | "minItems" | "minProperties" => length()? < limit.as_u64()?,
+            "maxLength" | "maxItems" | "maxProperties" => length()? > limit.as_u64()?,
+            "enum" => {
+                let is_equal =
+                    |listed: &Value| listed == value || listed.is_number() && listed.as_f64() == number();
+                !limit.as_array()?.iter().any(is_equal)
+            }
+            _ => false,
+        })
+    };
+    constraints.iter().find(|(keyword, limit)| violates(keyword, limit) == Some(true))
+}
+
+/// Prefixes the path of a part's result. Paths are built on the way up, so a value that fits costs no allocation.
+fn within(checked: Result<UnknownField, Misfit>, step: impl Fn() -> String) -> Result<UnknownField, Misfit> {
+    checked
+        .map(|unknown| unknown.map(|path| step() + &path))
+        .map_err(|misfit| Misfit { path: step() + &misfit.path, ..misfit })
+}
+
+pub(crate) fn field_path(name: &str) -> String {
+    format!(".{}", label(name))
+}
+
+fn misfit(message: impl Into<String>) -> Misfit {
+    Misfit { path: String::new(), message: message.into() }
+}
+
+fn show(value: &Value) -> String {
+    const CHARS_MAX: usize = 64;
+    match value {
+        Value::Object(_) => "an object".to_owned(),
+        Value::String(text) if text.chars().count() > CHARS_MAX => {
+            format!("a text of {} characters", text.chars().count())
+        }
+        Value::String(text) => quoted(text),
+        _ => format!("{:.CHARS_MAX$}", printable(&value.to_string())),
+    }
+}
