@@ -57,6 +57,13 @@ impl Api {
     ) -> Result<(), ApiError> {
         let name = validate::parse("name", &request.name)?;
         let single = validate::parse("cursor", &request.cursor);
+        if single.is_err() && request.cursor.parse::<ShardedCursor>().is_ok() {
+            // A node that has just started may not know yet that the group was sharded.
+            self.node
+                .routing
+                .expect_sharded(&auth.authorize_group("group", &request.group)?, deadline)
+                .await?;
+        }
         match auth.destination(&request.group, deadline).await? {
             Destination::Group(group) => {
                 let command = ConsumerCommand { name, change: ConsumerChange::Acknowledge(single?) };

@@ -84,6 +84,18 @@ impl Routing {
         found.ok_or_else(|| RequestError::GroupNotFound { name: name.get().to_string() })
     }
 
+    /// Refreshes this node's catalog unless it lists the group as sharded. Call it if a request has evidence of that.
+    ///
+    /// # Errors
+    /// If the catalog is unavailable.
+    pub async fn expect_sharded(
+        &self,
+        name: &Allowed<GroupName>,
+        deadline: Deadline,
+    ) -> Result<(), RequestError> {
+        self.catalog.find(deadline, |state| state.sharded_named(name.get()).map(drop)).await.map(drop)
+    }
+
     /// Resolves a name from this node's copy of the catalog, without refreshing it.
     #[must_use]
     pub fn resolve_locally(&self, name: &Allowed<GroupName>) -> Option<Destination> {
