@@ -1,6 +1,7 @@
 //! Requests plugin upgrades and reconfigurations of groups through the catalog, and verifies plugin versions
 //! beforehand.
 
+mod candidate;
 mod trial;
 mod verification_queue;
 mod verify;

@@ -2,7 +2,8 @@
 
 use super::{
     Versions,
-    verify::{Candidate, SHADOW_DEADLINE_DIVISOR, probe_replies},
+    candidate::{Candidate, SHADOW_DEADLINE_DIVISOR, probe_replies},
+    verification_queue::VerificationSlot,
 };
 use crate::{Deadline, RequestError, replicas::StoreState};
 use bytes::Bytes;
@@ -16,6 +17,7 @@ pub struct Trial {
     /// As in [`Verification`](super::Verification).
     pub probe_replies: [Option<Bytes>; 2],
     candidate: Arc<Candidate>,
+    slot: VerificationSlot,
 }
 
 /// A store as the new version would find it.
@@ -44,10 +46,17 @@ impl Versions {
             return Ok(None);
         }
         let candidate = Arc::new(self.load_candidate(name, reference, deadline).await?);
+        // Every upgrade has a trial, so concurrent ones wait for each other instead of failing.
+        let slot = self.reserve_slot(&candidate, deadline.remaining() / SHADOW_DEADLINE_DIVISOR).await?;
         let probed = candidate.clone();
-        let task = spawn_blocking_on(&self.background.handle(), move || probe_replies(&probed, &probe));
-        let replies = task.await.map_err(|error| candidate.unverified(&error))?;
-        Ok(Some(Trial { probe_replies: replies.map_err(|fault| candidate.unverified(&fault))?, candidate }))
+        let task =
+            spawn_blocking_on(&self.background.handle(), move || (probe_replies(&probed, &probe), slot));
+        let (replies, slot) = task.await.map_err(|error| candidate.unverified(&error))?;
+        Ok(Some(Trial {
+            probe_replies: replies.map_err(|fault| candidate.unverified(&fault))?,
+            candidate,
+            slot,
+        }))
     }
 
     /// Migrates a view of the store, and passes the result to `read`. The inner error says why the migration failed.
@@ -57,11 +66,11 @@ impl Versions {
     /// If the trial could not be run.
     pub async fn run_trial<T: Send + 'static>(
         &self,
-        Trial { candidate, .. }: Trial,
+        Trial { candidate, slot, .. }: Trial,
         deadline: Deadline,
         read: impl FnOnce(MigratedStore<'_>) -> Result<T, HostFault> + Send + 'static,
     ) -> Result<Result<T, String>, RequestError> {
-        let turn = self.take_turn(&candidate, deadline).await?;
+        let turn = self.take_turn(&candidate, slot, deadline).await?;
         let StoreState { point, view } = candidate.replica.view_store(deadline).await?;
         if point.plugin(candidate.group.initial_plugin) != candidate.running.0 {
             return Err(candidate.unverified(&"the group was upgraded meanwhile"));

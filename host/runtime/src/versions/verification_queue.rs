@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
+    sync::{Notify, OwnedSemaphorePermit, Semaphore},
     time::timeout,
 };
 
@@ -19,11 +19,16 @@ pub(crate) struct VerificationQueue {
     /// The tenants with a running or waiting verification.
     tenants: Mutex<BTreeSet<String>>,
     permits: Arc<Semaphore>,
+    slot_freed: Notify,
 }
 
 impl VerificationQueue {
     pub(crate) fn new() -> Self {
-        Self { tenants: Mutex::default(), permits: Arc::new(Semaphore::new(CONCURRENT_RUNS_MAX)) }
+        Self {
+            tenants: Mutex::default(),
+            permits: Arc::new(Semaphore::new(CONCURRENT_RUNS_MAX)),
+            slot_freed: Notify::new(),
+        }
     }
 
     fn tenants(&self) -> MutexGuard<'_, BTreeSet<String>> {
@@ -31,9 +36,27 @@ impl VerificationQueue {
     }
 
     /// Reserves the tenant's slot. Returns `None` if the tenant already has a verification.
-    pub(super) fn reserve(self: &Arc<Self>, tenant: &str) -> Option<VerificationSlot> {
+    fn reserve(self: &Arc<Self>, tenant: &str) -> Option<VerificationSlot> {
         let is_new = self.tenants().insert(tenant.to_owned());
         is_new.then(|| VerificationSlot { queue: self.clone(), tenant: tenant.to_owned() })
+    }
+
+    /// Waits for the tenant's slot. Returns `None` on timeout.
+    pub(super) async fn reserve_within(
+        self: &Arc<Self>,
+        tenant: &str,
+        wait_max: Duration,
+    ) -> Option<VerificationSlot> {
+        let waiting = async {
+            loop {
+                let freed = self.slot_freed.notified();
+                if let Some(slot) = self.reserve(tenant) {
+                    return slot;
+                }
+                freed.await;
+            }
+        };
+        timeout(wait_max, waiting).await.ok()
     }
 }
 
@@ -59,6 +82,7 @@ impl VerificationSlot {
 impl Drop for VerificationSlot {
     fn drop(&mut self) {
         self.queue.tenants().remove(&self.tenant);
+        self.queue.slot_freed.notify_waiters();
     }
 }
 
@@ -90,6 +114,17 @@ mod tests {
         assert!(poll!(next_turn.as_mut()).is_pending(), "only one verification runs at a time");
         drop(running);
         assert!(next_turn.await.is_some());
+    }
+
+    #[tokio::test]
+    async fn tenant_can_wait_for_its_own_slot() {
+        let queue = Arc::new(VerificationQueue::new());
+        let first = queue.reserve_within("busy", Duration::ZERO).await.expect("the tenant's slot is free");
+        assert!(queue.reserve_within("busy", Duration::ZERO).await.is_none());
+        let mut second = pin!(queue.reserve_within("busy", TIMEOUT));
+        assert!(poll!(second.as_mut()).is_pending());
+        drop(first);
+        assert!(second.await.is_some());
     }
 
     #[tokio::test]
