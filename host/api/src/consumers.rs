@@ -57,7 +57,8 @@ impl Api {
     ) -> Result<(), ApiError> {
         let name = validate::parse("name", &request.name)?;
         let single = validate::parse("cursor", &request.cursor);
-        if single.is_err() && request.cursor.parse::<ShardedCursor>().is_ok() {
+        let of_ranges = request.cursor.parse::<ShardedCursor>();
+        if single.is_err() && of_ranges.is_ok() {
             // A node that has just started may not know yet that the group was sharded.
             self.node
                 .routing
@@ -71,7 +72,7 @@ impl Api {
             }
             Destination::Sharded(sharded) => {
                 let group = &sharded.record;
-                let cursor = match request.cursor.parse() {
+                let cursor = match of_ranges {
                     Ok(cursor) => cursor,
                     Err(_) => ShardedCursor::from_unsharded(group.id, WatchCursor::Retained(single?)),
                 };
