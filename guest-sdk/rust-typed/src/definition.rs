@@ -1,6 +1,6 @@
 //! A plugin's definition, as constants that cost nothing to initialize in a fresh instance.
 
-use crate::{Context, Migration, View, index::definition::Indexes, raw};
+use crate::{Context, Migration, View, import::StoreRow, index::definition::Indexes, raw};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
@@ -89,6 +89,7 @@ pub struct TableDefinition {
     pub(crate) name: &'static str,
     pub(crate) key: SchemaOf,
     pub(crate) row: SchemaOf,
+    pub(crate) store_row: StoreRow,
 }
 
 /// Names the success type of a `Result`, including an alias with one parameter.

@@ -126,7 +126,7 @@ impl Builder {
         method
     }
 
-    fn table(&mut self, &TableDefinition { name, key, row }: &TableDefinition, indexes: &Indexes) {
+    fn table(&mut self, &TableDefinition { name, key, row, .. }: &TableDefinition, indexes: &Indexes) {
         let mut table = json!({"key": key(&mut self.generator), "row": row(&mut self.generator)});
         for index in indexes.of_table(name) {
             table["indexes"][index.name] = index::describe::describe(&self.generator, index, &table["row"]);

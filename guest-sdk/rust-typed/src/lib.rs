@@ -13,6 +13,7 @@ mod context;
 mod decode;
 mod definition;
 mod describe;
+mod import;
 mod index;
 mod key;
 mod layout;

@@ -1,9 +1,10 @@
-//! Runs the commands with which an operator retries or cancels a failing call.
+//! Runs the commands with which an operator imports rows, or retries or cancels a failing call.
 
 use crate::{
     Plugin,
     decode::ValidationError,
     definition::Answer,
+    import,
     layout::CallId,
     raw, scheduler,
     wire::{self, Request},
@@ -12,14 +13,18 @@ use serde_json::Map;
 
 const RETRY: &str = "$retry";
 const CANCEL: &str = "$cancel";
+const IMPORT: &str = "$import";
 
-/// Handles a command that the plugin does not declare. Replies whether the call was failing.
+/// Handles a command that the plugin does not declare. `$retry` and `$cancel` reply whether the call was failing.
 pub(crate) fn run<P: Plugin>(context: &raw::Context, store: &mut raw::Store, request: &Request) -> Answer {
     let (method, args) = (request.method.as_str(), &request.args);
-    if ![RETRY, CANCEL].contains(&method) {
+    if ![RETRY, CANCEL, IMPORT].contains(&method) {
         return Err(request.unknown_method("command"));
     }
     authorize::<P>(context, method).map_err(|message| wire::rejection("FORBIDDEN", &message, None))?;
+    if method == IMPORT {
+        return import::run::<P>(context, store, args);
+    }
     let (Some(key), Some(id), Some(2)) =
         (args["key"].as_str(), args["id"].as_str(), args.as_object().map(Map::len))
     else {

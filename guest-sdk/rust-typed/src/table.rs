@@ -4,6 +4,7 @@ use crate::{
     AsKey, Context, Data, IndexError, Key, Page, PageRequest, Scan, View, compact, decode,
     definition::{TableDefinition, checked_name},
     describe::schema,
+    import,
     index::maintenance::Maintenance,
     raw,
     selection::Selection,
@@ -32,8 +33,16 @@ impl<K: Key, V: Data> Table<K, V> {
     }
 
     #[doc(hidden)]
-    pub const fn definition(&self) -> TableDefinition {
-        TableDefinition { name: self.name, key: schema::<K>, row: schema::<V> }
+    pub const fn definition(&self) -> TableDefinition
+    where
+        K: AsKey<K>,
+    {
+        TableDefinition {
+            name: self.name,
+            key: schema::<K>,
+            row: schema::<V>,
+            store_row: import::store_row::<K, V>,
+        }
     }
 
     /// Returns a copy of a row. To change the row, [`put`](Self::put) it back.

@@ -14,7 +14,7 @@ pub(crate) const INVALID_ARGUMENTS: &str = "INVALID_ARGUMENTS";
 pub(crate) const UNKNOWN_METHOD: &str = "UNKNOWN_METHOD";
 /// The maximum nesting depth of arrays and objects in a request, a row or the outcome of a message.
 pub(crate) const DEPTH_MAX: usize = 64;
-const ROUTING_KEY_BYTES_MAX: usize = 1024;
+pub(crate) const ROUTING_KEY_BYTES_MAX: usize = 1024;
 /// The maximum length of request text that a rejection quotes, because an oversized rejection would trap.
 const EXCERPT_BYTES_MAX: usize = 1024;
 

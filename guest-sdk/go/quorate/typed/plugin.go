@@ -58,7 +58,8 @@ type Enum interface {
 type Plugin struct {
 	definitions []definition
 	hasKeys     []func() bool // whether each command and query has a routing key
-	indexes     []*index      // sorted by table, then by name
+	tables      []importer
+	indexes     []*index // sorted by table, then by name
 	version     uint32
 	migrate     func(*Migration) error
 }
@@ -151,6 +152,9 @@ func (p *Plugin) dispatch(section section, ctx *Context, request []byte) ([]byte
 	}
 	if section == commands && (name == retryMethod || name == cancelMethod) {
 		return operate(ctx.raw, name, args)
+	}
+	if section == commands && name == importMethod {
+		return p.importRows(ctx, args)
 	}
 	if caller.Claims() != nil {
 		return nil, &Rejection{Code: unknownMethod, Message: fmt.Sprintf("unknown method %.64q", name)}

@@ -82,9 +82,13 @@ func encodeError(err error) error {
 		// Dropping the chain makes quorate.Reject trap too, because clients could not decode its payload.
 		return errors.New(err.Error())
 	}
-	encoded := codec.Object{}.With("code", rejection.Code).With("message", err.Error())
-	if len(rejection.Data) > 0 {
-		encoded = encoded.With("data", codec.Raw(rejection.Data))
+	return quorate.RejectBytes(codec.Append(nil, rejection.encode(err.Error())))
+}
+
+func (r *Rejection) encode(message string) codec.Object {
+	encoded := codec.Object{}.With("code", r.Code).With("message", message)
+	if len(r.Data) > 0 {
+		encoded = encoded.With("data", codec.Raw(r.Data))
 	}
-	return quorate.RejectBytes(codec.Append(nil, encoded))
+	return encoded
 }

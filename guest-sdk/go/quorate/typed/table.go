@@ -28,7 +28,9 @@ func NewTable[K comparable, V any](p *Plugin, name string) Table[K, V] {
 		}
 		return entry
 	}})
-	return Table[K, V]{Range[K, V]{table: t, end: beyond}}
+	typed := Table[K, V]{Range[K, V]{table: t, end: beyond}}
+	p.tables = append(p.tables, typed)
+	return typed
 }
 
 // Get returns a copy of a row, or the zero value and false if it does not exist.

@@ -34,7 +34,7 @@ function environment(host: Host) {
   return { log: Object.fromEntries(log), group: host.group, random: host.random };
 }
 
-function access(table: PluginTable, host: Host, states: IndexStates, scope: Scope) {
+export function access(table: PluginTable, host: Host, states: IndexStates, scope: Scope) {
   const { indexes } = table;
   return indexes.length ? indexedTable(table, indexes, host, states, scope) : new TableAccess(table, host, scope);
 }

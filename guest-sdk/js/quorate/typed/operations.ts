@@ -6,6 +6,13 @@ import type { Host } from "./host.ts";
 import { encodeRoute, text } from "./keys.ts";
 import type { Scheduler } from "./scheduler.ts";
 
+export function requireOperator(host: Host, method: string): void {
+  const role = host.caller()?.role;
+  if (role !== undefined && role !== "publish" && role !== "admin") {
+    throw new Forbidden("FORBIDDEN", `${method} needs the publish role`);
+  }
+}
+
 /** Returns whether the call was failing. */
 export function operate(
   host: Host,
@@ -14,10 +21,6 @@ export function operate(
   args: Record<string, unknown>,
   nowMs: number,
 ): boolean {
-  const role = host.caller()?.role;
-  if (role !== undefined && role !== "publish" && role !== "admin") {
-    throw new Forbidden("FORBIDDEN", `${method} needs the publish role`);
-  }
   const { key, id } = args;
   if (!isText(key) || !isText(id) || Object.keys(args).length !== 2) {
     throw new Mismatch("expected the strings `key` and `id`");

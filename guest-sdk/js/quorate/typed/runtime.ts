@@ -5,10 +5,11 @@ import { type Binary, fromBytes, toBytes, toUtf8 } from "./binary.ts";
 import { commandContexts, type Current, migrationContext, queryContexts, undeclared } from "./contexts.ts";
 import { excerpt, invalid, invalidArguments, Mismatch, Rejection } from "./errors.ts";
 import { type Host, type Range, Store } from "./host.ts";
+import { DryRun, importRows } from "./importing.ts";
 import { BUILD_TIMER, IndexBuilder, UPGRADE_TIMER } from "./index-builds.ts";
 import { decodeRoute, encodePosition, encodeRoute, readText, ROUTING_KEY_BYTES_MAX } from "./keys.ts";
 import { keepLayouts } from "./layouts.ts";
-import { operate } from "./operations.ts";
+import { operate, requireOperator } from "./operations.ts";
 import { ANSWER, decodeAnswer, outcomeOf } from "./outcomes.ts";
 import { BUILT_IN_CODES, describe, type Method, type Plugin } from "./plugin.ts";
 import { parseRequest, serialize } from "./requests.ts";
@@ -152,7 +153,7 @@ export class Runtime {
     const { code, message } = rejection;
     let { data } = rejection;
     try {
-      if (!BUILT_IN_CODES.includes(code) && !(rejection instanceof Forbidden)) {
+      if (!BUILT_IN_CODES.includes(code) && !(rejection instanceof Forbidden || rejection instanceof DryRun)) {
         data = (this.plugin.rejections.get(code) ?? undeclared("rejection", code)).data?.encode(data);
       }
       return serialize({ code, message: message.toWellFormed(), data });
@@ -163,7 +164,9 @@ export class Runtime {
 
   #callBuiltIn(name: string, args: Record<string, unknown>, position?: Position): Uint8Array {
     if (!position) return name === "$describe" ? this.#description : this.#unknown(name, "query");
-    if (name !== "$retry" && name !== "$cancel") return this.#unknown(name, "command");
+    if (name !== "$retry" && name !== "$cancel" && name !== "$import") return this.#unknown(name, "command");
+    requireOperator(this.host, name);
+    if (name === "$import") return serialize(importRows(this.plugin, this.host, this.isRouted, args));
     return serialize(operate(this.host, this.scheduler, name, args, position.timeMs));
   }
 

@@ -124,14 +124,14 @@ function smallKeyOf(tag: Binary) {
 }
 
 export function compileTable(name: string, table: Table, codecs: Codecs) {
-  const keyJson = codecs.stored(table.key).json;
+  const { json: keyJson, decode: decodeKey } = codecs.stored(table.key);
   const keys = new KeyCodec(keyJson, codecs);
   if (rewrites(table.key, false)) throw new Error(KEY_CHANGED);
   const [subject, tag] = [`table ${name}`, ROW + text(name)];
   const [validateKey, row] = [codecs.keyValidator(table.key, keyJson), codecs.stored(table.row)];
   const smallKey = keys.isInteger ? smallKeyOf(tag) : undefined;
   const checked = checkedRows(table, keys, row.json, codecs);
-  return { name, subject, tag, keyJson, keys, smallKey, validateKey, row, checked };
+  return { name, subject, tag, keyJson, keys, decodeKey, smallKey, validateKey, row, checked };
 }
 
 export type CompiledTable = ReturnType<typeof compileTable>;

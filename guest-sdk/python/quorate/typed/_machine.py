@@ -9,7 +9,7 @@ from .. import _check_result, ranges
 from .. import store as raw
 from .._host import caller, claims, key_range
 from ..messages import Answer
-from . import _builds, _indexes, _json, _messages, _operations, _scheduler
+from . import _builds, _importing, _indexes, _json, _messages, _operations, _scheduler
 from ._access import check_access
 from ._codec import Definition, Schema, defining, documented
 from ._context import Context, Migration, QueryContext, ScheduledContext
@@ -180,6 +180,8 @@ class Dispatcher(raw.StoreMachine):
             return self._run(section, ctx, request)
         except Rejection as rejection:
             raise raw.Rejection(encode_rejection(rejection)) from rejection
+        except _importing.DryRun:
+            raise
         except raw.Rejection as rejection:
             raise TypeError("a typed method must raise a subclass of quorate.typed.Rejection") from rejection
 
@@ -198,6 +200,9 @@ class Dispatcher(raw.StoreMachine):
                     if name == "$describe" and section == "queries":
                         return self._description
                     if name in _operations.METHODS and section == "commands" and isinstance(ctx, Context):
+                        _operations.require_operator(name)
+                        if name == "$import":
+                            return _importing.run(self._tables, self._is_routed, ctx, args)
                         return _operations.run(name, args, ctx.time_ms)
                     raise self._unknown(section, name)
                 check_access(method)

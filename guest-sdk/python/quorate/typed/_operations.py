@@ -6,14 +6,17 @@ from .._host import caller
 from . import _json, _scheduler
 from ._declarations import Forbidden
 
-METHODS = ("$retry", "$cancel")
+METHODS = ("$retry", "$cancel", "$import")
+
+
+def require_operator(method: str) -> None:
+    identity = caller().get()
+    if identity is not None and identity.role not in ("publish", "admin"):
+        raise Forbidden(f"{method} needs the publish role")
 
 
 def run(method: str, args: dict[str, Any], now_ms: int) -> bytes:
     """Replies whether the call was failing."""
-    identity = caller().get()
-    if identity is not None and identity.role not in ("publish", "admin"):
-        raise Forbidden(f"{method} needs the publish role")
     if args.keys() != {"key", "id"}:
         raise _json.Mismatch("expected the strings `key` and `id`")
     key, id = _json.text(args["key"]), _json.text(args["id"])

@@ -34,8 +34,8 @@ func (t *Type) invalidScalar() *Error {
 	return expected(what)
 }
 
-// in shortens the name, which a client may have chosen.
-func (e *Error) in(name string) *Error {
+// In prepends a field to the path. It shortens the name, which a client may have chosen.
+func (e *Error) In(name string) *Error {
 	return &Error{e.Problem, fmt.Sprintf(".%.256s%s", name, e.path)}
 }
 func (e *Error) at(index int) *Error {
@@ -96,7 +96,7 @@ func (t *Type) decodeMap(from Object, to reflect.Value, strict bool) *Error {
 	for _, m := range from {
 		key, item := reflect.New(t.key.source).Elem(), reflect.New(t.item.source).Elem()
 		if err := cmp.Or(t.key.decode(m.name, key, strict), t.item.decode(m.value, item, strict)); err != nil {
-			return err.in(m.name)
+			return err.In(m.name)
 		}
 		to.SetMapIndex(key, item)
 	}
@@ -106,7 +106,7 @@ func (t *Type) decodeMap(from Object, to reflect.Value, strict bool) *Error {
 func (t *Type) decodeRecord(from Object, to reflect.Value, strict bool) *Error {
 	for _, m := range from {
 		if strict && !t.hasField(m.name) {
-			return (&Error{Problem: "unknown field"}).in(m.name)
+			return (&Error{Problem: "unknown field"}).In(m.name)
 		}
 	}
 	for _, f := range t.fields {
@@ -118,7 +118,7 @@ func (t *Type) decodeRecord(from Object, to reflect.Value, strict bool) *Error {
 			if value == nil {
 				err.Problem = "missing; " + err.Problem
 			}
-			return err.in(f.name)
+			return err.In(f.name)
 		}
 	}
 	return nil
@@ -207,7 +207,7 @@ func (t *Type) encodeMap(from reflect.Value, depth int) (object Object, _ *Error
 		name, keyErr := t.key.encode(key, depth)
 		item, itemErr := t.item.encode(from.MapIndex(key), depth)
 		if err := cmp.Or(keyErr, itemErr); err != nil {
-			return nil, err.in(key.String())
+			return nil, err.In(key.String())
 		}
 		object = object.With(name.(string), item)
 	}
@@ -223,7 +223,7 @@ func (t *Type) encodeRecord(from reflect.Value, depth int) (Object, *Error) {
 		}
 		encoded, err := f.encode(value, depth)
 		if err != nil {
-			return nil, err.in(f.name)
+			return nil, err.In(f.name)
 		}
 		object = object.With(f.name, encoded)
 	}

@@ -61,7 +61,7 @@ func (t *Type) writeRecord(out []byte, from reflect.Value, depth int) (_ []byte,
 			out = append(out, ',')
 		}
 		if out, err = f.write(append(out, f.label...), value, depth); err != nil {
-			return nil, err.in(f.name)
+			return nil, err.In(f.name)
 		}
 	}
 	return append(out, '}'), nil

@@ -1,5 +1,5 @@
-// Package operators lets a typed plugin check its caller's role, so that operators can retry and cancel its failing
-// calls. A command can then be repeated only by its original caller.
+// Package operators lets a typed plugin check its caller's role, so that operators can import rows, and retry and
+// cancel its failing calls. A command can then be repeated only by its original caller.
 //
 //	import _ "quorate/typed/operators"
 package operators

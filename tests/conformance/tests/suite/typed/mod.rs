@@ -3,6 +3,7 @@
 mod access;
 mod bounds;
 mod failing_calls;
+mod import;
 mod index_builds;
 mod index_histories;
 mod index_layout;
@@ -48,6 +49,10 @@ macro_rules! languages {
                 indexes::rejects_duplicates_without_changes
                 indexes::rejects_entries_that_are_too_long
                 indexes::fuel_of_a_lookup_does_not_depend_on_the_size_of_the_table
+                import::imports_and_indexes_each_row_once
+                import::refuses_bad_rows_and_stores_the_others
+                import::only_operators_import
+                import::skips_the_rows_of_other_ranges
                 index_builds::serves_requests_during_a_build
                 index_builds::continues_the_build_of_another_language
                 index_builds::names_rows_that_violate_an_index
