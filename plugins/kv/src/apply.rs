@@ -59,6 +59,7 @@ impl Command<'_> {
                 let border = delete_range(context, store, &start, &end)?;
                 Ok(border.map_or_else(|| "ok".to_owned(), |border| layout::continuation_line(&border)).into())
             }
+            Self::Import(import) => Ok(import.apply(context, store)?.into()),
             Self::NoteLeader { term } => {
                 leaders::record(store, term, context.position().index);
                 Ok("ok".into())
@@ -71,11 +72,10 @@ impl Change<'_> {
     fn apply(&self, context: &Context, store: &mut Store) -> Result<String, ChangeError> {
         let key = self.key();
         let position = context.position_of(key);
-        let is_ordered = position.len() == key.len();
         if !context.owns(&position) {
             return Err(ChangeError::OutsideRange);
         }
-        let slot = if is_ordered || layout::claim_positions(store) { &*position } else { key };
+        let slot = layout::claim_slot(store, key, &position);
         match self {
             Self::Put { key, value } => put(context, store, key, slot, value),
             Self::Create { key, value } => {

@@ -1,6 +1,6 @@
 //! Parses and validates text commands.
 
-use crate::{expiry, keys};
+use crate::{expiry, import::Import, keys};
 use words::Word;
 
 /// The command syntax, listed in the rejection of a malformed command.
@@ -24,6 +24,7 @@ pub(crate) enum Command<'text> {
         end: Word<'text>,
     },
     Change(Change<'text>),
+    Import(Import<'text>),
     NoteLeader {
         term: u64,
     },
@@ -55,6 +56,9 @@ impl<'text> Command<'text> {
             && commands.first().is_none_or(u8::is_ascii_whitespace)
         {
             return Ok(Self::Batch { changes: parse_batch(commands)?, is_local: local.is_some() });
+        }
+        if let Some(rows) = line.strip_prefix(b"import ") {
+            return Import::parse(rows).map(Self::Import);
         }
         match words::split(line)?.as_slice() {
             [name, term] if **name == *b"note-leader" => {

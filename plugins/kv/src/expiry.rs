@@ -32,6 +32,14 @@ pub(crate) fn parse_ttl(word: &[u8]) -> Result<u64, String> {
     }
 }
 
+pub(crate) fn parse_deadline(context: &Context, word: &[u8]) -> Result<u64, String> {
+    let at_ms = words::parse_number(word)?;
+    if at_ms.saturating_sub(context.time_ms()) > TTL_MS_MAX {
+        return Err(format!("the deadline {at_ms} is more than ten years ahead; use Unix milliseconds"));
+    }
+    Ok(at_ms)
+}
+
 fn may_have_deadlines(store: &StoreView) -> bool {
     layout::cached(&MAY_HAVE_DEADLINES, || store.contains(keys::EARLIEST_DEADLINE))
 }
@@ -41,8 +49,11 @@ fn read_time(store: &StoreView, key: &[u8]) -> Option<u64> {
 }
 
 pub(crate) fn set(context: &Context, store: &mut Store, slot: &[u8], ttl_ms: u64) {
+    set_at(context, store, slot, context.time_ms().saturating_add(ttl_ms));
+}
+
+pub(crate) fn set_at(context: &Context, store: &mut Store, slot: &[u8], at_ms: u64) {
     clear(store, slot);
-    let at_ms = context.time_ms().saturating_add(ttl_ms);
     store.put(keys::deadline(slot), at_ms.to_be_bytes());
     store.put(keys::deadline_index(at_ms, slot), []);
     wake_at(context, store, at_ms);
@@ -57,10 +68,12 @@ pub(crate) fn wake_at(context: &Context, store: &mut Store, at_ms: u64) {
     }
 }
 
+pub(crate) fn get(store: &StoreView, slot: &[u8]) -> Option<u64> {
+    if may_have_deadlines(store) { read_time(store, &keys::deadline(slot)) } else { None }
+}
+
 pub(crate) fn clear(store: &mut Store, slot: &[u8]) {
-    if may_have_deadlines(store)
-        && let Some(at_ms) = read_time(store, &keys::deadline(slot))
-    {
+    if let Some(at_ms) = get(store, slot) {
         store.delete(keys::deadline(slot));
         store.delete(keys::deadline_index(at_ms, slot));
     }

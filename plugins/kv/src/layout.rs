@@ -34,6 +34,11 @@ pub(crate) fn claim_positions(store: &mut Store) -> bool {
     is_empty
 }
 
+/// Returns the slot in which a command writes `key`.
+pub(crate) fn claim_slot<'key>(store: &mut Store, key: &'key [u8], position: &'key [u8]) -> &'key [u8] {
+    if position.len() == key.len() || claim_positions(store) { position } else { key }
+}
+
 /// Whether the range has no values and no sequences.
 pub(crate) fn is_empty(store: &StoreView) -> bool {
     [keys::ENTRY, keys::SEQUENCE].iter().all(|prefix| store.prefix([*prefix]).page(1).next().is_none())

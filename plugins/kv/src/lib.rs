@@ -6,6 +6,7 @@
 mod apply;
 mod command;
 mod expiry;
+mod import;
 mod keys;
 mod layout;
 mod leaders;

@@ -4,6 +4,7 @@ use super::*;
 use quorate_guest::testing::{LifecycleEvent, StoreHarness};
 
 mod expiry;
+mod import;
 mod model;
 mod operations;
 mod ranges;
