@@ -95,8 +95,8 @@ enum Command {
         #[arg(long)]
         release: bool,
         /// The benchmark and its arguments: load, growth, neighbour, shares, failover, density, placement, snapshot, metrics,
-        /// backup, clients, console, protection, nacos, ranges, indexes, retention, machine, messages, users or peers;
-        /// add --help for its options
+        /// backup, clients, console, protection, nacos, ranges, indexes, import, retention, machine, messages, users or
+        /// peers; add --help for its options
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },

@@ -1,6 +1,6 @@
 //! The benchmark program. `cargo xtask bench load | clients | failover | density | placement | growth |
 //! snapshot | backup | threads | metrics | protection | floor | nacos | neighbour | shares | dev |
-//! ranges | indexes | retention` and `cargo xtask endurance` run real node processes, while `machine` runs in this
+//! ranges | indexes | import | retention` and `cargo xtask endurance` run real node processes, while `machine` runs in this
 //! process. `cargo xtask dashboard` draws a picture for the manual.
 //!
 //! Every result is a ratio to another from the same run, or is printed next to one, because absolute times
@@ -19,6 +19,7 @@ mod goals;
 mod groups;
 mod growth;
 mod history;
+mod import;
 mod indexes;
 mod large_state;
 mod load;
@@ -63,6 +64,8 @@ enum Command {
     Ranges(ranges::Arguments),
     /// Measure secondary indexes: a build on a large table under load, and the fuel of lookups
     Indexes(indexes::Arguments),
+    /// Measure `quorate table import`, with and without indexes
+    Import(import::Arguments),
     /// Measure the time from saving a source file to the first answer of the new code in `quorate dev`
     Dev(dev::Arguments),
     /// Scale up callers, busy groups, values and states, and plot throughput and memory for the manual
@@ -113,6 +116,7 @@ async fn main() -> ExitCode {
         Command::Backup(arguments) => return backup::run(&arguments).await,
         Command::Endurance(arguments) => return endurance::run(&arguments).await,
         Command::Growth(arguments) => return growth::run(&arguments).await,
+        Command::Import(arguments) => return import::run(&arguments).await,
         Command::Indexes(arguments) => return indexes::run(&arguments).await,
         Command::Neighbour(arguments) => return neighbour::run(&arguments).await,
         Command::Placement(arguments) => return placement::run(&arguments).await,

@@ -289,6 +289,13 @@ errors! {
         cause: "the node's disk is full or failing, or the import was aborted during the upload",
         remedy: "check the node's log and free disk space, and run the command again",
     }
+    /// The plugin did not run a command of `quorate table import`.
+    IMPORT_REFUSED {
+        cause: "the plugin is older than release 0.5.0, could not confirm that the caller has the publish role, or \
+            trapped on a row",
+        remedy: "use a token with the publish role, and upgrade the group to the current `kv`, or to a plugin that is \
+            built with the current SDK; in Rust and Go, the plugin also needs `operators`",
+    }
     /// An internal error occurred.
     INTERNAL {
         code: INTERNAL,
@@ -693,6 +700,11 @@ errors! {
         code: UNAVAILABLE,
         cause: "with stale permissions, the node would accept revoked tokens indefinitely",
         remedy: "try another node, and bring the catalog's voters back online",
+    }
+    /// `quorate table import` found bad rows. Unless it was a dry run, it imported all others.
+    ROWS_REFUSED {
+        cause: "a row does not fit the table, or conflicts with another row",
+        remedy: "correct the rows and run the import again, which skips the rows that the table already has",
     }
     /// The table has no row with this key.
     ROW_NOT_FOUND {

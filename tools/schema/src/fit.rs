@@ -13,27 +13,30 @@ use std::str::FromStr;
 
 /// The first part of a value that does not fit its type. Its text is safe to print to a terminal.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Misfit {
+pub struct Misfit {
     /// Such as `.seats[2].row`, or empty for the whole value.
-    pub(crate) path: String,
-    pub(crate) message: String,
+    pub path: String,
+    pub message: String,
 }
 
 /// The path of a field that a value has and its type lacks.
-pub(crate) type UnknownField = Option<String>;
+pub type UnknownField = Option<String>;
 
-pub(crate) struct Fit<'a> {
+pub struct Fit<'a> {
     description: &'a Description,
     steps_left: usize,
 }
 
 impl<'a> Fit<'a> {
     /// `steps_max` bounds the work, which nested unions could otherwise make exponential.
-    pub(crate) fn new(description: &'a Description, steps_max: usize) -> Self {
+    #[must_use]
+    pub fn new(description: &'a Description, steps_max: usize) -> Self {
         Self { description, steps_left: steps_max }
     }
 
-    pub(crate) fn check(&mut self, ty: &Type, value: &Value) -> Result<UnknownField, Misfit> {
+    /// # Errors
+    /// Fails if the value does not fit. An unknown field alone is no error.
+    pub fn check(&mut self, ty: &Type, value: &Value) -> Result<UnknownField, Misfit> {
         self.steps_left = self.steps_left.checked_sub(1).ok_or_else(|| misfit("is too complex to check"))?;
         let description = self.description;
         let unknown = match (&ty.shape, value) {

@@ -5,7 +5,7 @@
 mod access;
 pub mod browse;
 mod compare;
-mod fit;
+pub mod fit;
 pub mod generate;
 pub mod json;
 mod listing;

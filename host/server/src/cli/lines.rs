@@ -2,6 +2,7 @@
 
 use super::{exit::Exit, failure::Failure};
 use bytes::Bytes;
+use indicatif::{ProgressBar, ProgressStyle};
 use quorate_proto::reason;
 use quorate_types::{BYTE_ORDER_MARK, has_utf_16_bom};
 use std::{
@@ -134,10 +135,62 @@ fn has_only_carriage_returns(line: &[u8]) -> bool {
 pub(crate) struct LineSource {
     /// The lines, followed by an error if reading failed.
     pub(crate) lines: mpsc::Receiver<Result<Line, Failure>>,
-    /// The number of bytes read so far.
-    pub(crate) bytes_read: Arc<AtomicU64>,
+    pub(crate) progress: Progress,
+}
+
+/// A file or standard input that is read as a stream.
+pub(crate) struct Input {
+    pub(crate) reader: Box<dyn Read + Send>,
+    pub(crate) progress: Progress,
+}
+
+/// How much of an [`Input`] has been read.
+#[derive(Default)]
+pub(crate) struct Progress {
+    bytes_read: Arc<AtomicU64>,
     /// The size of the input, if it is known.
-    pub(crate) bytes_total: Option<u64>,
+    bytes_total: Option<u64>,
+}
+
+impl Progress {
+    pub(crate) fn bytes_read(&self) -> u64 {
+        self.bytes_read.load(Ordering::Relaxed)
+    }
+
+    /// Creates a progress bar, which is hidden if standard error is not a terminal.
+    pub(crate) fn bar(&self) -> ProgressBar {
+        let (bar, template) = match self.bytes_total {
+            Some(total) => (ProgressBar::new(total), "{bar:30} {percent:>3}%  {msg}  {elapsed}"),
+            None => (ProgressBar::new_spinner(), "{spinner} {msg}  {elapsed}"),
+        };
+        bar.with_style(ProgressStyle::with_template(template).expect("the templates are constants"))
+    }
+}
+
+impl Input {
+    /// Opens a file, or standard input for `-`.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be opened.
+    pub(crate) fn open(path: &Path) -> Result<Self, Failure> {
+        let failed = |error: io::Error| read_failure(path, &error);
+        let (reader, bytes_total): (Box<dyn Read + Send>, Option<u64>) = if is_stdin(path) {
+            (Box::new(claim_stdin()?), None)
+        } else {
+            let file = File::open(path).map_err(failed)?;
+            let metadata = file.metadata().map_err(failed)?;
+            if metadata.is_dir() {
+                return Err(failed(io::ErrorKind::IsADirectory.into()));
+            }
+            // A pipe has no size.
+            (Box::new(file), metadata.is_file().then_some(metadata.len()))
+        };
+        let progress = Progress { bytes_total, ..Progress::default() };
+        Ok(Self {
+            reader: Box::new(CountingReader { reader, bytes_read: progress.bytes_read.clone() }),
+            progress,
+        })
+    }
 }
 
 struct CountingReader<R> {
@@ -158,32 +211,15 @@ impl<R: Read> Read for CountingReader<R> {
 /// # Errors
 /// Fails if the file cannot be opened.
 pub(crate) fn open(path: &Path) -> Result<LineSource, Failure> {
-    let failed = {
-        let path = path.to_owned();
-        move |error: &io::Error| read_failure(&path, error)
-    };
-    let (reader, bytes_total): (Box<dyn Read + Send>, Option<u64>) = if is_stdin(path) {
-        (Box::new(claim_stdin()?), None)
-    } else {
-        let file = File::open(path).map_err(|error| failed(&error))?;
-        let metadata = file.metadata().map_err(|error| failed(&error))?;
-        if metadata.is_dir() {
-            return Err(failed(&io::ErrorKind::IsADirectory.into()));
-        }
-        // A pipe has no size.
-        let size = metadata.is_file().then_some(metadata.len());
-        (Box::new(file), size)
-    };
-    let bytes_read = Arc::new(AtomicU64::new(0));
-    let counted = CountingReader { reader, bytes_read: bytes_read.clone() };
+    let (Input { reader, progress }, path) = (Input::open(path)?, path.to_owned());
     let (sender, lines) = mpsc::channel(READ_AHEAD_LINES_MAX);
     std::thread::spawn(move || {
-        let mut reader = LineReader::new(BufReader::with_capacity(256 * 1024, counted), LINE_BYTES_MAX);
+        let mut reader = LineReader::new(BufReader::with_capacity(256 * 1024, reader), LINE_BYTES_MAX);
         loop {
             let line = match reader.next() {
                 Ok(Some(line)) => Ok(line),
                 Ok(None) => return,
-                Err(error) => Err(failed(&error)),
+                Err(error) => Err(read_failure(&path, &error)),
             };
             let is_last = line.is_err();
             if sender.blocking_send(line).is_err() || is_last {
@@ -191,7 +227,7 @@ pub(crate) fn open(path: &Path) -> Result<LineSource, Failure> {
             }
         }
     });
-    Ok(LineSource { lines, bytes_read, bytes_total })
+    Ok(LineSource { lines, progress })
 }
 
 /// Whether a path means standard input.
@@ -213,7 +249,7 @@ fn claim_stdin() -> Result<io::Stdin, Failure> {
 }
 
 /// Returns the name of an input for use in messages.
-fn input_name(path: &Path) -> String {
+pub(super) fn input_name(path: &Path) -> String {
     if is_stdin(path) { "standard input".to_owned() } else { path.display().to_string() }
 }
 
@@ -270,7 +306,7 @@ pub(crate) fn read_commands(path: &Path) -> Result<Vec<Bytes>, Failure> {
     Ok(commands)
 }
 
-fn read_failure(path: &Path, error: &io::Error) -> Failure {
+pub(super) fn read_failure(path: &Path, error: &io::Error) -> Failure {
     let name = input_name(path);
     let remedy = match error.kind() {
         io::ErrorKind::InvalidData => "put one command on each line",
@@ -359,13 +395,13 @@ mod tests {
         let mut file = tempfile::NamedTempFile::new().expect("a temporary file");
         file.write_all(b"a\n\nb\n").expect("the file is written");
         let mut source = open(file.path()).expect("the file exists");
-        assert_eq!(source.bytes_total, Some(5));
+        assert_eq!(source.progress.bytes_total, Some(5));
         let mut numbers = Vec::new();
         while let Some(line) = source.lines.recv().await {
             numbers.push(line.expect("the line is read").number);
         }
         assert_eq!(numbers, [1, 3]);
-        assert_eq!(source.bytes_read.load(Ordering::Relaxed), 5);
+        assert_eq!(source.progress.bytes_read(), 5);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use super::failure::Failure;
 use bytes::Bytes;
 use clap::Args;
 use quorate_proto::reason;
+use quorate_schema::{Description, request};
 use quorate_types::decode_hex;
 use std::num::NonZeroUsize;
 
@@ -31,12 +32,15 @@ pub(super) enum LineKeys {
     Same(Option<Bytes>),
     /// The key is the word at this 1-based position in each line.
     Word(NonZeroUsize),
+    /// Each line is a call of a typed plugin, whose description says where the key is.
+    Typed(Box<Description>),
 }
 
 impl LineKeys {
     pub(super) fn key_for(&self, line: &Bytes) -> Result<Option<Bytes>, Failure> {
         match self {
             Self::Same(key) => Ok(key.clone()),
+            Self::Typed(description) => Ok(request::routing_key(description, line).map(Into::into)),
             Self::Word(number) => {
                 let mut words = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
                 let missing = || {

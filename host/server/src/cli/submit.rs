@@ -63,7 +63,8 @@ pub(crate) struct SubmitInput {
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
     /// Read commands from a file, one per line; - for standard input. Empty lines are skipped. The commands
-    /// are pipelined, and applied in order.
+    /// are pipelined, and applied in order. In a sharded group, a typed call has its own routing key, and only the
+    /// calls with the same key are applied in order.
     #[arg(long, value_name = "FILE")]
     pub(crate) lines: Option<PathBuf>,
 }

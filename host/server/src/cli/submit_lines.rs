@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod tests;
+mod window;
 
 use super::{
     exit::Exit,
@@ -10,16 +11,18 @@ use super::{
     output::{Output, Report, count, note, stdout_closed},
     report::{Answer, AnswerKind, Summary},
     routing_key::LineKeys,
+    typed::describe,
 };
 use bytes::Bytes;
-use indicatif::{ProgressBar, ProgressStyle};
-use quorate_client::{Client, ClientError, Pipeline, Submission, Submitted, reason};
+use indicatif::ProgressBar;
+use quorate_client::{Client, ClientError, Consistency, Outcome, Pipeline, Submission, Submitted, reason};
+use quorate_schema::{Description, request};
 use std::{
     collections::{BTreeMap, VecDeque},
     pin::pin,
-    sync::atomic::Ordering,
     time::Instant,
 };
+use window::Window;
 
 /// Without `--replies`, the maximum number of unsuccessful outcomes that are printed individually.
 const PRINTED_OUTCOMES_MAX: u64 = 10;
@@ -29,6 +32,9 @@ struct InFlight {
     line: u64,
     command: Bytes,
     submission: Submission,
+    sent: Instant,
+    /// The number of commands in flight once this one was sent.
+    position: usize,
 }
 
 struct LineSubmitter<'a> {
@@ -53,6 +59,7 @@ struct LineSubmitter<'a> {
     /// The line number and command to send next.
     next: Option<(u64, Bytes)>,
     in_flight: VecDeque<InFlight>,
+    window: Window,
     reporter: Reporter,
 }
 
@@ -80,15 +87,6 @@ pub(super) async fn run(
     }
 }
 
-/// Creates a progress bar, which is hidden if standard error is not a terminal.
-fn bar(bytes_total: Option<u64>) -> ProgressBar {
-    let (bar, template) = match bytes_total {
-        Some(total) => (ProgressBar::new(total), "{bar:30} {percent:>3}%  {msg}  {elapsed}"),
-        None => (ProgressBar::new_spinner(), "{spinner} {msg}  {elapsed}"),
-    };
-    bar.with_style(ProgressStyle::with_template(template).expect("the templates are constants"))
-}
-
 impl<'a> LineSubmitter<'a> {
     fn new(
         client: &'a Client,
@@ -98,7 +96,7 @@ impl<'a> LineSubmitter<'a> {
         output: Output,
     ) -> Self {
         let reporter = Reporter {
-            bar: bar(source.bytes_total),
+            bar: source.progress.bar(),
             output,
             print_replies,
             summary: Summary::default(),
@@ -119,6 +117,7 @@ impl<'a> LineSubmitter<'a> {
             to_resend: BTreeMap::new(),
             next: None,
             in_flight: VecDeque::new(),
+            window: Window::new(client.config().deadline),
             reporter,
         }
     }
@@ -140,7 +139,7 @@ impl<'a> LineSubmitter<'a> {
                 self.next = self.to_resend.pop_first();
             }
             let can_read = self.next.is_none() && may_send && !self.all_read;
-            let can_submit = self.next.is_some() && may_send;
+            let can_submit = self.next.is_some() && may_send && self.in_flight.len() < self.window.commands;
             if self.in_flight.is_empty() && !can_read && !can_submit {
                 self.record_resume_line();
                 return Ok(self.reporter);
@@ -154,7 +153,12 @@ impl<'a> LineSubmitter<'a> {
                     self.interrupt("standard output was closed");
                 }
                 line = self.source.lines.recv(), if can_read => match line {
-                    Some(Ok(line)) => self.on_line(line)?,
+                    Some(Ok(line)) => {
+                        if let (0, Some(command)) = (self.last_line, &line.command) {
+                            self.examine_first(command).await;
+                        }
+                        self.on_line(line)?;
+                    }
                     Some(Err(failure)) => self.stop(failure),
                     None => self.all_read = true,
                 },
@@ -188,6 +192,26 @@ impl<'a> LineSubmitter<'a> {
         self.reporter.stopped_by.get_or_insert(failure);
     }
 
+    /// Takes the routing keys from the calls if a sharded group runs a typed plugin. If that cannot be found out, the
+    /// commands report the error.
+    async fn examine_first(&mut self, command: &[u8]) {
+        if command.starts_with(br#"{"routing_key":"#) || command.starts_with(br#"{"key":"#) {
+            note(
+                "note: the lines are sent as commands; to load the rows of `table export`, use `quorate table import`",
+            );
+        }
+        if matches!(self.keys, LineKeys::Same(None))
+            && request::is_typed(command)
+            && let Ok(ranges) = self.client.group(self.group).range_map().await
+            && ranges.partitioning().is_some()
+            && let Ok(Outcome::Reply(json)) =
+                describe::outcome(self.client, self.group, Consistency::Linearizable).await
+            && let Ok(description) = Description::parse(&json)
+        {
+            self.keys = LineKeys::Typed(description.into());
+        }
+    }
+
     fn on_line(&mut self, line: Line) -> Result<(), Failure> {
         self.last_line = line.number;
         match line.command {
@@ -215,7 +239,8 @@ impl<'a> LineSubmitter<'a> {
         match submission {
             Ok(submission) => {
                 if let Some((line, command)) = self.next.take() {
-                    self.in_flight.push_back(InFlight { line, command, submission });
+                    let (sent, position) = (Instant::now(), self.in_flight.len() + 1);
+                    self.in_flight.push_back(InFlight { line, command, submission, sent, position });
                 }
             }
             // The command was not submitted, so it stays in `next`.
@@ -225,6 +250,7 @@ impl<'a> LineSubmitter<'a> {
 
     fn on_outcome(&mut self, result: Result<Submitted, ClientError>) -> Result<(), Failure> {
         let Some(oldest) = self.in_flight.pop_front() else { return Ok(()) };
+        self.window.answered(oldest.position, oldest.sent.elapsed());
         let answer = match result {
             Ok(submitted) => Answer::from_command(submitted),
             Err(error) if error.reason == reason::BEHIND_FAILURE => {
@@ -241,7 +267,7 @@ impl<'a> LineSubmitter<'a> {
                     // The client already retried until the deadline, so later commands would fail too.
                     let message = format!("stopped at line {}: {}", oldest.line, failure.message);
                     let caveat = match self.keys {
-                        LineKeys::Word(_) => {
+                        LineKeys::Word(_) | LineKeys::Typed(_) => {
                             ", but note that later lines with other keys may have been applied"
                         }
                         LineKeys::Same(_) => "",
@@ -256,7 +282,7 @@ impl<'a> LineSubmitter<'a> {
                 Answer::from_failure(failure)
             }
         };
-        let bytes_read = self.source.bytes_read.load(Ordering::Relaxed);
+        let bytes_read = self.source.progress.bytes_read();
         self.reporter.update_progress(bytes_read);
         self.reporter.report(&answer.at_line(oldest.line))
     }

@@ -1,6 +1,7 @@
 //! Implements `quorate table`.
 
 mod export;
+mod import;
 mod report;
 
 use super::{
@@ -23,7 +24,8 @@ use std::path::PathBuf;
 const PAGE_ROWS_MAX: u32 = 1000;
 
 pub(super) const HELP: &str = "\
-These commands bypass the plugin's own checks, so they need the publish or backup role.
+These commands bypass the plugin's own access rules, so they need the publish role. To read, the backup role is \
+enough.
 
 A key is JSON: a string, an integer, or an array for a tuple. A single part needs no brackets, and a string needs no \
 quotes unless it starts with \" or [. The table _scheduled has the scheduled calls of a typed plugin.
@@ -33,7 +35,8 @@ Examples:
   quorate table scan acme/shop orders --key berlin --gte 100
   quorate table scan acme/shop orders --index byStatus --prefix open
   quorate table get acme/shop orders 7 --key berlin
-  quorate table export acme/shop orders --out orders.jsonl";
+  quorate table export acme/shop orders --out orders.jsonl
+  quorate table import acme/copy orders orders.jsonl";
 
 /// The subcommands of `quorate table`.
 #[derive(Debug, Subcommand)]
@@ -46,9 +49,11 @@ pub(crate) enum TableCommand {
     Get(GetArguments),
     /// Write the rows of a table as JSON Lines.
     Export(Box<ExportArguments>),
+    /// Load rows into a table from JSON Lines or CSV.
+    Import(Box<import::ImportArguments>),
 }
 
-/// Arguments of the commands that read one table.
+/// Arguments of the commands that use one table.
 #[derive(Args, Debug)]
 pub(crate) struct TableArguments {
     /// The group: tenant/name.
@@ -136,6 +141,7 @@ pub(super) async fn run(command: TableCommand, output: Output) -> Result<(), Fai
         }
         TableCommand::Scan(arguments) => scan(*arguments, output).await,
         TableCommand::Get(arguments) => get(arguments, output).await,
+        TableCommand::Import(arguments) => import::run(*arguments, output).await,
         TableCommand::Export(arguments) => {
             let ExportArguments { out, bounds, source } = *arguments;
             let request = ScanTableRequest { page_size: PAGE_ROWS_MAX, ..bounds.restrict(source.request()) };

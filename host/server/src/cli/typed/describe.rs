@@ -18,7 +18,7 @@ const QUOTED_CHARS_MAX: usize = 500;
 
 /// Sends the `$describe` query. Adds a routing key only if the group needs one, because older nodes do not
 /// support keys.
-pub(super) async fn outcome(
+pub(crate) async fn outcome(
     client: &Client,
     group: &str,
     consistency: Consistency,

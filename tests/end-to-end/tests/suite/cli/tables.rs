@@ -132,10 +132,13 @@ async fn tables_indexes_and_scheduled_calls_are_browsed() {
     cluster.upload("lock").await;
     bad_requests_are_refused(&cluster);
 
-    let walkthrough = Walkthrough::for_pages(&["docs/operate/data.md"], &[], &cluster);
+    json(&cluster, "group create acme/copy --plugin test/probe-rust@1");
+    let pages = ["docs/operate/data.md", "docs/operate/import.md"];
+    let walkthrough = Walkthrough::for_pages(&pages, &[], &cluster);
     tokio::task::spawn_blocking(move || walkthrough.execute()).await.expect("the manual's examples work");
     let exported = fs::read_to_string(cluster.directory().join("orders.jsonl")).expect("the file exists");
     assert_eq!(json_lines(&exported).len(), 37);
+    assert_eq!(run(&cluster, "table export acme/copy orders").stdout, exported);
 }
 
 fn typed_data_is_selected(cluster: &Cluster) {

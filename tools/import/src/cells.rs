@@ -1,0 +1,136 @@
+//! Converts the text of a cell to JSON, by the type of its column.
+
+use crate::{
+    InputError, Options, Target,
+    columns::{Column, Empty},
+    numbers::Marks,
+};
+use jiff::{Timestamp, civil::DateTime, fmt::strtime, tz::TimeZone};
+use quorate_schema::{
+    Shape, Type, json,
+    naming::{printable, quoted},
+};
+use quorate_values::Time;
+
+/// The number of a cell's characters that a message quotes.
+const QUOTED_CHARS_MAX: usize = 64;
+
+pub(crate) struct Cells<'a> {
+    pub(crate) target: &'a Target,
+    options: &'a Options,
+    time_zone: Option<TimeZone>,
+    pub(crate) is_comma_separated: bool,
+}
+
+impl<'a> Cells<'a> {
+    pub(crate) fn new(target: &'a Target, options: &'a Options) -> Result<Self, InputError> {
+        let find = |name: &str| {
+            let cause = format!("{} is not a known time zone", quoted(name));
+            TimeZone::get(name)
+                .map_err(|_| InputError::new(cause, "pass a name such as UTC or Europe/Berlin"))
+        };
+        let time_zone = options.time_zone.as_deref().map(find).transpose()?;
+        Ok(Self { target, options, time_zone, is_comma_separated: true })
+    }
+
+    pub(crate) fn describe_table(&self) -> String {
+        let Target { description, table, .. } = self.target;
+        let row = description.record(&table.row).map_or_else(
+            || format!("one value of type {}", description.type_name(&table.row)),
+            |record| {
+                let names: Vec<_> = record.fields.iter().map(|field| printable(&field.name)).collect();
+                format!("the fields {}", names.join(", "))
+            },
+        );
+        format!("a key of type {}, and {row}", description.type_name(&table.key))
+    }
+
+    /// Returns `None` for an absent field. An error continues a sentence whose subject is the column.
+    pub(crate) fn json(&self, cell: &str, column: &Column) -> Result<Option<String>, String> {
+        let is_empty = if present(&column.ty).shape == Shape::Text { cell } else { cell.trim() }.is_empty();
+        if !is_empty {
+            return self.convert(cell, present(&column.ty)).map(Some).map_err(|problem| {
+                format!("is {}, {problem}", quoted(&cell.chars().take(QUOTED_CHARS_MAX).collect::<String>()))
+            });
+        }
+        match (column.empty, &column.ty.shape) {
+            (Empty::Absent, _) => Ok(None),
+            (Empty::Value, Shape::Nullable(_) | Shape::Null | Shape::Any) => Ok(Some("null".to_owned())),
+            (Empty::Value, Shape::Text | Shape::Bytes) => Ok(Some(quoted(""))),
+            _ => Err("is empty".to_owned()),
+        }
+    }
+
+    fn convert(&self, cell: &str, ty: &Type) -> Result<String, String> {
+        let marks = Marks { decimal: self.options.decimal_mark, is_comma_separated: self.is_comma_separated };
+        let text = cell.trim();
+        Ok(match &ty.shape {
+            Shape::Text => quoted(cell),
+            Shape::Bytes => quoted(text),
+            Shape::Enum(id) => {
+                let values = &self.target.description[*id].values;
+                let lowercase = text.to_lowercase();
+                let mut similar = values.iter().filter(|value| value.to_lowercase() == lowercase);
+                quoted(similar.next().filter(|_| similar.next().is_none()).map_or(cell, |value| value))
+            }
+            Shape::Boolean => match text.to_lowercase().as_str() {
+                "true" | "t" | "yes" | "y" | "1" => "true".to_owned(),
+                "false" | "f" | "no" | "n" | "0" => "false".to_owned(),
+                _ => return Err("which is neither true nor false".to_owned()),
+            },
+            Shape::Integer => marks.integer(text)?,
+            Shape::Int64 | Shape::Uint64 => quoted(&marks.integer(text)?),
+            Shape::Decimal => quoted(&marks.exact(text)?),
+            Shape::Float => marks.float(text)?,
+            Shape::Time => quoted(&self.time(text)?.to_string()),
+            _ => json::compact(text.as_bytes()).map_err(|_| {
+                format!("but a cell of type {} must be JSON", self.target.description.type_name(ty))
+            })?,
+        })
+    }
+
+    fn time(&self, text: &str) -> Result<Time, String> {
+        let iso = text.strip_suffix(" UTC").map_or_else(|| text.to_owned(), |time| format!("{time}Z"));
+        let instant = match (iso.parse::<Timestamp>(), iso.parse::<DateTime>(), &self.options.time_format) {
+            (_, _, Some(format)) if let Ok(parsed) = strtime::parse(format, text) => {
+                if parsed.year().is_some_and(|year| year < 1000) {
+                    return Err("whose year has no century; use %y in --time-format".to_owned());
+                }
+                match (parsed.to_timestamp(), parsed.to_datetime()) {
+                    (Ok(instant), _) => instant,
+                    (_, Ok(local)) => self.place(local)?,
+                    (_, Err(error)) => {
+                        return Err(format!("which --time-format does not make a time: {error}"));
+                    }
+                }
+            }
+            (Ok(instant), ..) => instant,
+            (_, Ok(local), _) => self.place(local)?,
+            (.., Some(_)) => return Err("which does not match --time-format".to_owned()),
+            (.., None) => {
+                return Err("which is not a time in ISO 8601, so the order of its parts is unknown; \
+                    pass --time-format, such as '%d.%m.%Y %H:%M'"
+                    .to_owned());
+            }
+        };
+        // Rounds down before 1970 too, as dropping digits does.
+        let ms = i64::try_from(instant.as_nanosecond().div_euclid(1_000_000)).ok();
+        ms.and_then(Time::from_unix_ms).ok_or_else(|| "which is outside the years 0001 to 9999".to_owned())
+    }
+
+    fn place(&self, local: DateTime) -> Result<Timestamp, &'static str> {
+        let zone = self
+            .time_zone
+            .as_ref()
+            .ok_or("which has no offset; pass --time-zone, such as UTC or Europe/Berlin")?;
+        (zone.to_ambiguous_timestamp(local).unambiguous())
+            .map_err(|_| "which the time zone skips or repeats when its clocks change; add the offset")
+    }
+}
+
+fn present(ty: &Type) -> &Type {
+    match &ty.shape {
+        Shape::Nullable(inner) => inner,
+        _ => ty,
+    }
+}

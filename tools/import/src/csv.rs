@@ -1,0 +1,212 @@
+//! Reads CSV as spreadsheets and databases save it.
+
+use crate::{
+    InputError, Options, Problem, RECORD_BYTES_MAX,
+    cells::Cells,
+    columns::{self, Columns},
+    input::{Sink, utf8},
+};
+use csv_core::{ReadRecordResult, Reader, ReaderBuilder};
+use quorate_schema::naming::{printable, quoted};
+use std::io::BufRead;
+
+const SEPARATORS: [u8; 4] = *b",;\t|";
+/// The number of rows in which the header is sought, because a title may precede it.
+const HEADER_ROWS_MAX: usize = 10;
+const COLUMNS_MAX: usize = 16_384;
+const CLOSE_QUOTE: &str = "close the quote, and write a quote within a cell as two quotes";
+
+pub(crate) fn read(
+    input: impl BufRead,
+    sample: &[u8],
+    mut cells: Cells<'_>,
+    options: &Options,
+    sink: &mut Sink<'_>,
+) -> Result<(), InputError> {
+    let Header { line: header_line, separator, names: header } = find_header(sample, options)?;
+    cells.is_comma_separated = separator == b',';
+    // Some programs put a space after each separator.
+    let is_padded = header.len() > 1 && header[1..].iter().all(|name| name.starts_with(' '));
+    let names: Vec<_> = header.iter().map(|name| name.trim()).collect();
+    let columns = check_header(&names, &cells, options).map_err(|problem| {
+        let cause = format!(
+            "the header in line {header_line} does not fit the table: {} {}",
+            problem.field, problem.message
+        );
+        InputError::new(cause, format!("the table has {}", cells.describe_table()))
+    })?;
+    let named = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
+    let name = |index: usize| match names.get(index) {
+        Some(name) if !name.is_empty() => printable(name),
+        _ => format!("column {}", index + 1),
+    };
+    let parts = |record: &[&[u8]]| {
+        let has_no_name = |index: &usize| names.get(*index).is_none_or(|name| name.is_empty());
+        if let Some(index) = (0..record.len()).filter(has_no_name).find(|index| !is_blank(record[*index])) {
+            return Err(Problem::new(
+                name(index),
+                "has no name in the header; quote a cell that contains the separator",
+            ));
+        }
+        if record.len() < named {
+            return Err(Problem::new("", format!("has {} of the header's {named} cells", record.len())));
+        }
+        columns.parts(|column| {
+            let text = utf8(record[column.index]).map_err(str::to_owned);
+            text.and_then(|text| match text.strip_prefix(' ').filter(|_| is_padded && column.index > 0) {
+                Some(text) if text.starts_with('"') => Err("has a space before its opening quote".to_owned()),
+                unpadded => cells.json(unpadded.unwrap_or(text), column),
+            })
+            .map_err(|message| Problem::new(name(column.index), message))
+        })
+    };
+    let mut records = Records::new(input, separator);
+    while let Some((line, record)) = records.next()? {
+        // Concatenated files repeat the header.
+        if line <= header_line || record.iter().all(|cell| is_blank(cell)) || is_header(&record, &header) {
+            continue;
+        }
+        if sink(line, parts(&record)).is_break() {
+            break;
+        }
+    }
+    Ok(())
+}
+
+fn is_blank(cell: &[u8]) -> bool {
+    cell.trim_ascii().is_empty()
+}
+
+fn is_header(record: &[&[u8]], header: &[String]) -> bool {
+    let cells = record.iter().map(|cell| cell.strip_prefix("\u{feff}".as_bytes()).unwrap_or(cell));
+    header.len() > 1 && cells.eq(header.iter().map(String::as_bytes))
+}
+
+fn check_header(names: &[&str], cells: &Cells<'_>, options: &Options) -> Result<Columns, Problem> {
+    for name in options.skipped.iter().chain(&options.routing_column) {
+        columns::find(names, name)?
+            .ok_or_else(|| Problem::new(printable(name), "is not one of its columns"))?;
+    }
+    Columns::new(names, cells.target, options, false)
+}
+
+struct Header {
+    line: u64,
+    separator: u8,
+    names: Vec<String>,
+}
+
+/// Finds the first row that names the key's columns, and the separator with which it does.
+fn find_header(sample: &[u8], options: &Options) -> Result<Header, InputError> {
+    let wanted = columns::key_names(options);
+    let with_separator = |separator| {
+        let mut records = Records::new(sample, separator);
+        for _ in 0..HEADER_ROWS_MAX {
+            let (line, record) = records.next().ok()??;
+            let names: Vec<_> =
+                record.iter().map(|cell| String::from_utf8_lossy(cell).into_owned()).collect();
+            let trimmed: Vec<_> = names.iter().map(|name| name.trim()).collect();
+            if wanted.iter().all(|name| !matches!(columns::find(&trimmed, name), Ok(None))) {
+                return Some(Header { line, separator, names });
+            }
+        }
+        None
+    };
+    let headers = SEPARATORS.into_iter().filter_map(with_separator);
+    headers.min_by_key(|header| (header.line, usize::MAX - header.names.len())).ok_or_else(|| {
+        let first = String::from_utf8_lossy(sample.trim_ascii_start());
+        let first: String =
+            first.chars().take_while(|character| !"\r\n".contains(*character)).take(200).collect();
+        InputError::new(
+            format!(
+                "no header has the key's column {}; the first line is {}",
+                printable(&wanted.join(", ")),
+                quoted(&first)
+            ),
+            "name the key's columns with --key-column, and separate cells with commas, semicolons, tabs or |",
+        )
+    })
+}
+
+/// Splits the input into records. Unlike the crate `csv`, it bounds their size, notices an unclosed quote, and
+/// numbers lines with any line ending.
+struct Records<R> {
+    input: R,
+    parser: Reader,
+    lines: LineCounter,
+    bytes: Vec<u8>,
+    ends: Vec<usize>,
+}
+
+/// The first line of a record, and its cells.
+type Record<'a> = (u64, Vec<&'a [u8]>);
+
+impl<R: BufRead> Records<R> {
+    fn new(input: R, separator: u8) -> Self {
+        let parser = ReaderBuilder::new().delimiter(separator).build();
+        Self {
+            input,
+            parser,
+            lines: LineCounter::default(),
+            bytes: vec![0; 1024],
+            ends: vec![0; COLUMNS_MAX],
+        }
+    }
+
+    fn next(&mut self) -> Result<Option<Record<'_>>, InputError> {
+        loop {
+            match self.input.fill_buf()?.first() {
+                None => return Ok(None),
+                Some(&end @ (b'\r' | b'\n')) => self.lines.count(&[end]),
+                Some(_) => break,
+            }
+            self.input.consume(1);
+        }
+        let (line, mut length, mut count) = (self.lines.ended + 1, 0, 0);
+        loop {
+            let buffer = self.input.fill_buf()?;
+            let is_at_end = buffer.is_empty();
+            // A line ending completes the last record, unless it falls within a quote.
+            let text = if is_at_end { b"\n" } else { buffer };
+            let (result, read, written, ended) =
+                self.parser.read_record(text, &mut self.bytes[length..], &mut self.ends[count..]);
+            self.lines.count(&text[..read]);
+            self.input.consume(if is_at_end { 0 } else { read });
+            (length, count) = (length + written, count + ended);
+            let (problem, remedy) = match result {
+                ReadRecordResult::Record | ReadRecordResult::End => break,
+                ReadRecordResult::InputEmpty if !is_at_end => continue,
+                ReadRecordResult::OutputFull if length < RECORD_BYTES_MAX => {
+                    self.bytes.resize(2 * self.bytes.len(), 0);
+                    continue;
+                }
+                ReadRecordResult::InputEmpty => ("a quote that is never closed".to_owned(), CLOSE_QUOTE),
+                ReadRecordResult::OutputFull => (format!("more than {RECORD_BYTES_MAX} bytes"), CLOSE_QUOTE),
+                ReadRecordResult::OutputEndsFull => {
+                    (format!("more than {COLUMNS_MAX} cells"), "put each row on its own line")
+                }
+            };
+            return Err(InputError::new(format!("the row in line {line} has {problem}"), remedy));
+        }
+        let starts = [0].into_iter().chain(self.ends.iter().copied());
+        Ok(Some((
+            line,
+            starts.zip(&self.ends[..count]).map(|(start, end)| &self.bytes[start..*end]).collect(),
+        )))
+    }
+}
+
+#[derive(Default)]
+struct LineCounter {
+    ended: u64,
+    previous: u8,
+}
+
+impl LineCounter {
+    fn count(&mut self, text: &[u8]) {
+        for &byte in text {
+            self.ended += u64::from(byte == b'\r' || byte == b'\n' && self.previous != b'\r');
+            self.previous = byte;
+        }
+    }
+}
