@@ -1,6 +1,7 @@
 """The component's entry module. Checks that machine.py defines exactly the interfaces that quorate.toml lists, and
 exports the SDK's classes. The toolchain prepends `KIND`, and `LISTED`, which holds the `exports` of quorate.toml."""
 
+import os
 import sys
 import warnings
 from collections.abc import Callable
@@ -13,7 +14,41 @@ if TYPE_CHECKING:
 # Send each printed line to the node's log immediately.
 sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
 
-import machine as _source  # noqa: E402
+
+def _is_native(module: str) -> bool:
+    """Returns whether the project has the module as compiled code, or only the standard library does."""
+    *packages, name = module.split(".")
+    directories = filter(os.path.isdir, (os.path.join(root, *packages) for root in sys.path))
+    files = (file for directory in directories for file in os.listdir(directory))
+    if any(file.startswith(f"{name}.") and file.endswith((".so", ".pyd")) for file in files):
+        return True
+    return module in sys.stdlib_module_names and module not in sys.modules
+
+
+def _import_advice(error: BaseException) -> "str | None":
+    """Packages often raise their own error for a failed import, so this follows the chain of exceptions."""
+    if isinstance(error, ImportError) and error.name and _is_native(error.name):
+        return (
+            f"{error.name} is a native extension, which a plugin cannot load, because it runs on WebAssembly; "
+            "use a package in pure Python (see docs/plugins/libraries.md)"
+        )
+    cause = error.__cause__ or error.__context__
+    if advice := cause and _import_advice(cause):
+        return advice
+    if isinstance(error, ModuleNotFoundError):
+        return (
+            "the build sees only the packages in the plugin's directory; install one with "
+            "`pip install --target . PACKAGE`, unless it has native extensions"
+        )
+    return None
+
+
+try:
+    import machine as _source
+except ImportError as _error:
+    if _advice := _import_advice(_error):
+        _error.add_note(_advice)
+    raise
 
 # The members of a machine that implement each optional interface.
 _PARTS = {

@@ -67,6 +67,13 @@ pub enum BuildError {
     /// No usable compiler is installed.
     #[error(transparent)]
     Toolchain(#[from] ToolchainError),
+    /// Go's standard library lacks the declaration that the build replaces with the host's random numbers.
+    #[error(
+        "the Go in {} is not supported: its package {package} cannot be connected to the host's random \
+         numbers; put Go 1.26 first on the PATH, or use a newer release of quorate",
+        root.display()
+    )]
+    UnsupportedGo { root: PathBuf, package: &'static str },
     /// The standard library could not be built.
     #[error(transparent)]
     Sysroot(#[from] SysrootError),

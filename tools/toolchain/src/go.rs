@@ -1,6 +1,8 @@
 //! Builds Go plugins: compiles them for WASI 0.1 with the Go toolchain, and converts the module to a
 //! component.
 
+mod overlay;
+
 use crate::cache::Cache;
 use crate::command::clean_command;
 use crate::component::{OptionalExport, componentize_wasi, find_definitions};
@@ -50,6 +52,8 @@ struct Go {
     path: PathBuf,
     /// The version, such as `go1.24.1`.
     version: String,
+    /// The directory of the installation.
+    root: PathBuf,
 }
 
 impl Go {
@@ -83,7 +87,10 @@ impl Go {
     fn probe(path: &Path) -> Result<Self, String> {
         let version = capture_stdout(go_command(path).args(["env", "GOVERSION"]))?;
         match parse_minor_version(&version) {
-            Some(minor) if minor >= GO_MINOR_MIN => Ok(Self { path: path.to_path_buf(), version }),
+            Some(minor) if minor >= GO_MINOR_MIN => {
+                let root = capture_stdout(go_command(path).args(["env", "GOROOT"]))?.into();
+                Ok(Self { path: path.to_path_buf(), version, root })
+            }
             _ => {
                 Err(format!("{} is {version}, but go1.{GO_MINOR_MIN} or newer is required.", path.display()))
             }
@@ -142,14 +149,15 @@ pub(crate) fn build(
         return Err(BuildError::NoSources { directory: plugin.directory.clone(), expected: "a go.mod" });
     }
     let go = Go::find()?;
-    let staged = StagingDirectory::from_plugin(plugin)?;
+    let mut staged = StagingDirectory::from_plugin(plugin)?;
+    let overlay = overlay::stage(&go.root, &mut staged)?;
     progress(Progress::Compiling);
     let out = staged.path().join(".module.wasm");
     let mut command = go.plugin_command(staged.path(), cache);
     command
         .args(["build", "-buildmode=c-shared", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o"])
         .arg(&out)
-        .arg(".");
+        .args(["-overlay", &overlay, "."]);
     compile(&mut command, plugin, &go.version, str::to_owned)?;
     progress(Progress::Componentizing);
     let module = read_component(&out)?;

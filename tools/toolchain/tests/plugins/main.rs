@@ -10,6 +10,7 @@ mod failures;
 mod faulty;
 mod machines;
 mod replica;
+mod standard_libraries;
 mod timers;
 mod values;
 mod workspaces;
