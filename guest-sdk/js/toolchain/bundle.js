@@ -12,6 +12,11 @@ const TYPED_SDK = "./quorate/typed/component.ts";
 const GENERATED_ENTRY = "<entry>";
 const ZOD_IMPORT = /^import (?:z|\{([\w ,]*)\}) from (["']zod(?:\/v4|\/mini)?["'])/gm;
 const ERRORS_SHOWN_MAX = 10;
+/** runtime/locales.js explains that these are missing. A fixed list keeps bundles equal across versions of Node.js. */
+const INTL_MEMBERS = [
+  ...["Collator", "DateTimeFormat", "DisplayNames", "DurationFormat", "ListFormat", "Locale", "NumberFormat"],
+  ...["PluralRules", "RelativeTimeFormat", "Segmenter", "getCanonicalLocales", "supportedValuesOf"],
+];
 
 function entry({ directory, source, typed }) {
   if (!typed) return { entryPoints: [`./${source}`] };
@@ -116,7 +121,10 @@ async function run(plugin, plugins) {
       // Browser builds need no Node.js modules, and keep no pools of random bytes. Worker builds need no DOM either.
       platform: "browser",
       conditions: ["worker", "module"],
-      define: { "process.env.NODE_ENV": '"production"' },
+      define: {
+        "process.env.NODE_ENV": '"production"',
+        ...Object.fromEntries(INTL_MEMBERS.map((name) => [`Intl.${name}`, `$quorateIntl.${name}`])),
+      },
       supported: { decorators: false },
       keepNames: true,
       preserveSymlinks: true,

@@ -1,6 +1,7 @@
 // The probe that ../README.md specifies.
 
 import { z } from "zod";
+import { locales } from "./locales.ts";
 import { messages } from "./messages.ts";
 import { orders } from "./orders.ts";
 import { platform } from "./platform.ts";
@@ -101,4 +102,5 @@ export default machine({
   .migrate({ from: 0 }, (ctx) => ctx.convert("rows", Row, ({ value }) => ({ value: `${value}!` })))
   .include(messages)
   .include(orders)
-  .include(platform);
+  .include(platform)
+  .include(locales);

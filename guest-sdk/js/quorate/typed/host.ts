@@ -11,6 +11,7 @@ export interface RawStore {
   get(key: Uint8Array): Uint8Array | null | undefined;
   put(key: Uint8Array, value: Uint8Array): void;
   delete(key: Uint8Array): void;
+  deleteRange(start: Uint8Array, end: Uint8Array | null): void;
   /** Returns at most `limit` pairs, and at least one unless the range is empty. */
   scan(start: Uint8Array, end: Uint8Array | null, limit: number, reverse: boolean): Pair[];
 }

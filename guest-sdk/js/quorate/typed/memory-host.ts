@@ -2,6 +2,7 @@
 
 import { type Binary, fromBytes, textOrEmpty, toBytes, toUtf8 } from "./binary.ts";
 import { type Host, KEY_BYTES_MAX, type Range, type RawStore, type TextStore } from "./host.ts";
+import { withEngineGlobals } from "./memory-globals.ts";
 import { pending, type Pending } from "./memory-messages.ts";
 import { DISPATCHER } from "./scheduler.ts";
 import type { Caller, LogLevel } from "./types.ts";
@@ -32,6 +33,9 @@ export class MemoryHost implements Host {
     get: (key) => this.#pairs.get(checkedKey(key)),
     put: (key, value) => this.#write(checkedKey(key), value),
     delete: (key) => this.#write(checkedKey(key), undefined),
+    deleteRange: (start, end) => {
+      for (const { key } of this.store.scan(start, end, Infinity, false)) this.store.delete(key);
+    },
     scan: (start, end, limit, reverse) => {
       const [from, to] = [checkedKey(start), end && checkedKey(end)];
       const pairs = [...this.#pairs].filter(([key]) => key >= from && (to === null || key < to));
@@ -77,26 +81,19 @@ export class MemoryHost implements Host {
     return bits ^ (bits >> 31n);
   };
 
-  /** Runs a call with `Date` following the log time, as on a node, and undoes its effects if it throws. */
+  /** Runs a call with the globals that it has on a node, and undoes its effects if it throws. */
   transaction<T>(caller: Caller | undefined, call: () => T): T {
-    const before = { timers: new Map(this.timers), events: this.events.length, messages: this.outbox.length, Date };
+    const before = { timers: new Map(this.timers), events: this.events.length, messages: this.outbox.length };
     this.#undo.clear();
     this.#identity = caller;
-    globalThis.Date = new Proxy(Date, {
-      construct: (target, args, derived) =>
-        Reflect.construct(target, args.length ? args : [this.timeMs], derived) as Date,
-      get: (target, name): unknown => (name === "now" ? () => this.timeMs : Reflect.get(target, name)),
-    });
     try {
-      return call();
+      return withEngineGlobals(this.timeMs, call);
     } catch (error) {
       for (const [key, value] of this.#undo) this.#write(key, value);
       this.timers = before.timers;
       this.events.length = before.events;
       this.outbox.length = before.messages;
       throw error;
-    } finally {
-      globalThis.Date = before.Date;
     }
   }
 

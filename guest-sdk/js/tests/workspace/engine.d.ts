@@ -23,9 +23,7 @@ declare module "quorate:machine/snapshot-stream@0.1.0" {
 }
 
 declare module "quorate:machine/store@0.1.0" {
-  const store: import("./guest-sdk/js/quorate/typed/host.ts").RawStore & {
-    deleteRange(start: Uint8Array, end: Uint8Array | null): void;
-  };
+  const store: import("./guest-sdk/js/quorate/typed/host.ts").RawStore;
   export = store;
 }
 

@@ -19,6 +19,11 @@ function reject(reason) {
   problem ??= ["unhandled promise rejection:", reason];
 }
 
+/** Traps the current call when it ends, even if the plugin catches `error`. */
+export function failCall(error) {
+  problem ??= ["unsupported call:", error];
+}
+
 // Called by the code that instrument.js inserts.
 Object.defineProperty(globalThis, "$quorateAsync", {
   value: { enter: () => unfinished++, leave: () => unfinished--, reject },

@@ -2,6 +2,7 @@
 
 // These come first, so that the plugin cannot keep a reference to a global that they replace.
 import { guard } from "./calls.js";
+import "./locales.js";
 import "./random.js";
 import "./globals.js";
 

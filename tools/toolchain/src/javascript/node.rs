@@ -40,6 +40,7 @@ pub(super) const TOOLCHAIN_FILES: &[(&str, &str)] = embedded![
     "runtime/entry.js",
     "runtime/exports.js",
     "runtime/host.js",
+    "runtime/locales.js",
     "runtime/no-caller.js",
     "runtime/no-event-key.js",
     "runtime/no-stream.js",

@@ -75,3 +75,12 @@ fn stack_traces_show_source_lines_and_no_rust_frames() {
     assert!(trap.message.contains(&location("\"thrown\"")), "{call:?}");
     assert!(!["RUST", "panicked"].iter().any(|word| format!("{call:?}").contains(word)), "{call:?}");
 }
+
+#[test]
+fn locales_and_time_zones_are_refused_instead_of_ignored() {
+    let Some(mut probe) = Probe::start("typescript") else { return };
+    assert_eq!(probe.query("localeMismatches", &json!({})), json!([]));
+    let call = probe.replica.query(&request("ignoredTimeZone", &json!({}))).unwrap();
+    let Outcome::Trapped(trap) = &call.outcome else { panic!("expected a trap: {call:?}") };
+    assert!(trap.message.contains("a plugin has no Intl"), "{call:?}");
+}
