@@ -2,7 +2,7 @@
 
 import { Forbidden } from "./typed/access.ts";
 import { fromBytes, fromUtf8, NO_BYTES, toBytes, toUtf8 } from "./typed/binary.ts";
-import { migrationStore, undeclared } from "./typed/contexts.ts";
+import { undeclared } from "./typed/contexts.ts";
 import { invalidArguments, Rejection } from "./typed/errors.ts";
 import { Store } from "./typed/host.ts";
 import { UPGRADE_TIMER } from "./typed/index-builds.ts";
@@ -16,6 +16,7 @@ import {
   type TestOutcome,
 } from "./typed/memory-messages.ts";
 import type { Port } from "./typed/memory-network.ts";
+import { migrationStore } from "./typed/migrations.ts";
 import { encodeAnswer } from "./typed/outcomes.ts";
 import { compile } from "./typed/plugin.ts";
 import { Runtime } from "./typed/runtime.ts";

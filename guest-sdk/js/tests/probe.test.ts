@@ -65,7 +65,8 @@ test("pages stay within their route and prefix", () => {
   const rows = [-2, -1, 0, 1].map((number) => ({ key: ["a", number], value: { value: "r" } }));
   for (const reverse of [false, true]) {
     const list = (after?: string) => group.call("list", { route: "r", name: "a", limit: 2, reverse, after });
-    const first = list(reverse ? "/w==" : "AA==");
+    // The cursors of ["\u{10ffff}", 0] and ["", -(2 ** 63)], which lie outside the prefix.
+    const first = list(reverse ? "AvSPv78AAQGAAAAAAAAAAA==" : "AgABAQAAAAAAAAAA");
     const second = list(first.next);
     assert.deepEqual([...first.rows, ...second.rows], reverse ? rows.toReversed() : rows);
     assert.equal(second.next, undefined);

@@ -194,7 +194,7 @@ def test_an_invalid_cursor_is_rejected_during_a_build() -> None:
     group.call(Plain.fill, "r", list(range(300)))
     group.upgrade(Paged)
     with pytest.raises(IndexBuilding):
-        group.call(Paged.page, "r", "AA==")
+        group.call(Paged.page, "r", "AmEAAQ==")
     with pytest.raises(InvalidArguments):
         group.call(Paged.page, "r", "?")
 

@@ -194,6 +194,7 @@ def test_an_http_request_has_the_format_of_endpoints(sent: HttpRequest, rest: by
 
 def test_only_a_complete_and_shallow_body_is_parsed() -> None:
     assert HttpResponse(200, body=b" [1]\n").json() == [1]
+    assert HttpResponse(200, body=b"9007199254740993").json() == 2**53 + 1
     for response in HttpResponse(200, body=b"12", truncated=True), HttpResponse(200, body=b"[" * 32000):
         with pytest.raises(ValueError, match=r"truncated|nests more than 64"):
             response.json()

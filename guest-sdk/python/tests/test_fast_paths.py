@@ -241,7 +241,7 @@ def test_keys(hint: Any) -> None:
         try:
             return table._key.decode(location, offset)
         except ValueError as error:
-            raise table._outdated(location[offset:], error) from None
+            raise table._outdated_key(location[offset:], error) from None
 
     for key in [True, 1.0, "a", (1,), *(sign * 2**bits - d for bits in range(65) for sign in (1, -1) for d in (0, 1))]:
         encoding.check(lambda key: table._locate(ctx, key), encode, {"encode"}, key)

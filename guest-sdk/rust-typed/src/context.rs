@@ -113,7 +113,9 @@ impl<'a> View<'a> {
 
     pub(crate) fn finish(&self, answer: Answer) -> Answer {
         if self.has_invalid_cursor.get() {
-            return Err(ValidationError::new("the cursor is too long").at("after").into());
+            return Err(ValidationError::new("expected a cursor of the same table or index")
+                .at("after")
+                .into());
         }
         answer
     }

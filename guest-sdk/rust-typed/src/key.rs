@@ -13,6 +13,12 @@ const ALL_PARTS: usize = usize::MAX;
 pub trait Key: Data + std::fmt::Debug {
     #[doc(hidden)]
     fn take(bytes: &mut &[u8]) -> Option<Self>;
+
+    /// Like `take`, but accepts an integer of any size, as the other SDKs do in a cursor.
+    #[doc(hidden)]
+    fn skip(bytes: &mut &[u8]) -> Option<()> {
+        Self::take(bytes).map(drop)
+    }
 }
 
 /// A key that can be part of a tuple.
@@ -87,6 +93,10 @@ macro_rules! integers {
             fn take(bytes: &mut &[u8]) -> Option<Self> {
                 Int64::take(bytes)?.0.try_into().ok()
             }
+
+            fn skip(bytes: &mut &[u8]) -> Option<()> {
+                Int64::skip(bytes)
+            }
         }
 
         impl AsKey<$integer> for $integer {
@@ -106,6 +116,11 @@ macro_rules! keys {
         impl<$($part: KeyPart),*> Key for ($($part),*) {
             fn take(bytes: &mut &[u8]) -> Option<Self> {
                 Some(($($part::take(bytes)?),*))
+            }
+
+            fn skip(bytes: &mut &[u8]) -> Option<()> {
+                $($part::skip(bytes)?;)*
+                Some(())
             }
         }
     )*};

@@ -10,6 +10,7 @@
 mod access;
 mod compact;
 mod context;
+mod cursor;
 mod decode;
 mod definition;
 mod describe;

@@ -8,16 +8,19 @@ use crate::{
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
 
+/// The name of a temporary table. No declared table has it, and it makes no store key longer.
+const ASIDE: &str = "";
+
 /// The state during an upgrade, under all routing keys. The `route` of rows without a routing key is empty.
 ///
 /// To read a table under its former name or types, create a [`Table`] in the migration.
 ///
 /// Writes maintain the plugin's indexes of the table with that name. If an index refuses a row in
-/// [`convert`](Self::convert) or [`put`](Self::put), the migration fails when it returns.
+/// any method but [`try_put`](Self::try_put), the migration fails when it returns.
 pub struct Migration<'a> {
     store: &'a mut raw::Store,
     maintenance: Maintenance,
-    /// The message for the first row that an index refused.
+    /// The message for the first row that could not be written.
     pub(crate) refusal: Option<String>,
 }
 
@@ -40,6 +43,37 @@ impl Migration<'_> {
                 migration.refuse(route, &table::read_key::<K>(table.name, encoded), &error);
             }
         });
+    }
+
+    /// Moves every row of the table named `from`, which need not be declared, to the table `to`. To change only
+    /// the keys, pass the name of the same table. If a new key is taken, the migration fails when it returns.
+    #[track_caller]
+    pub fn move_rows<OldKey: Key, Old: DeserializeOwned, K: Key + AsKey<K>, V: Data>(
+        &mut self,
+        from: &str,
+        to: &Table<K, V>,
+        mut convert: impl FnMut(OldKey, Old) -> (K, V),
+    ) {
+        let source = if from == to.name { self.set_aside(from) } else { from };
+        self.visit(source, &mut |migration, route, encoded, pair| {
+            let (old_key, old) = table::read(from, encoded, &pair.value);
+            let (key, row) = convert(old_key, old);
+            let mut stored = layout::table(&migration.store.position_of(route.as_bytes()), to.name);
+            key.push(&mut stored);
+            if migration.store.get(&stored).is_some() {
+                let old_key = table::read_key::<OldKey>(from, encoded);
+                migration.refusal.get_or_insert_with(|| {
+                    format!(
+                        "cannot move the row {old_key:?} of table {from}, because table {} already has the key \
+                         {key:?}; give each row its own key",
+                        to.name
+                    )
+                });
+            } else if let Err(error) = migration.write(to.name, &stored, &row) {
+                migration.refuse(route, &key, &error);
+            }
+        });
+        self.clear_named(source);
     }
 
     /// Calls `visit` with the route, key and value of every row, for example to copy it to another table.
@@ -87,20 +121,34 @@ impl Migration<'_> {
         self.store.bounds().contains(&self.store.position_of(route.as_bytes()))
     }
 
-    /// Deletes every row of a table, and its index entries.
+    /// Deletes every row of a table, and its index entries. The table need not be declared.
     pub fn clear<K, V>(&mut self, table: &Table<K, V>) {
-        for position in self.positions() {
-            self.store.delete_prefix(layout::table(&position, table.name));
-            if self.maintenance.covers(table.name) {
-                self.store.delete_prefix(layout::indexes(&layout::ROUTED.key(&position), table.name));
-            }
-        }
+        self.clear_named(table.name);
     }
 
     /// Returns the raw store, for adopting the state of an untyped plugin. Keys that start with `FE` are the SDK's, and
     /// include the rows that the migration writes, so end scans and range deletions before that byte.
     pub fn store(&mut self) -> &mut raw::Store {
         self.store
+    }
+
+    fn clear_named(&mut self, table: &str) {
+        for position in self.positions() {
+            self.store.delete_prefix(layout::table(&position, table));
+            if self.maintenance.covers(table) {
+                self.store.delete_prefix(layout::indexes(&layout::ROUTED.key(&position), table));
+            }
+        }
+    }
+
+    /// Renames a table's rows, so that new keys cannot meet old ones. Returns their new name.
+    fn set_aside(&mut self, table: &str) -> &'static str {
+        self.visit(table, &mut |migration, route, key, pair| {
+            let aside = layout::table(&migration.store.position_of(route.as_bytes()), ASIDE);
+            migration.store.put([&aside[..], key].concat(), &pair.value);
+        });
+        self.clear_named(table);
+        ASIDE
     }
 
     #[track_caller]

@@ -1,6 +1,6 @@
 //! The request and result types of paging.
 
-use crate::Bytes;
+use crate::cursor::Position;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
@@ -43,31 +43,33 @@ pub struct Entry<K, V> {
 #[schemars(inline)]
 pub struct Cursor(#[schemars(with = "String")] pub(crate) Interval);
 
-/// The encoded keys in a cursor, or in `START..END`. In the scan's direction, a page follows `start`, and does
+/// The positions in a cursor, or in `START..END`. In the scan's direction, a page follows `start`, and does
 /// not pass `end`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Interval {
-    pub(crate) start: Option<Bytes>,
-    pub(crate) end: Option<Bytes>,
+    pub(crate) start: Option<Position>,
+    pub(crate) end: Option<Position>,
 }
 
 impl Interval {
     fn parse(text: &str) -> Option<Self> {
         Some(match text.split_once("..") {
-            None => Self { start: Some(text.parse().ok()?), end: None },
+            None => Self { start: Some(Position::parse(text)?), end: None },
             Some((_, "")) => return None,
-            Some(("", end)) => Self { start: None, end: Some(end.parse().ok()?) },
-            Some((start, end)) => Self { start: Some(start.parse().ok()?), end: Some(end.parse().ok()?) },
+            Some(("", end)) => Self { start: None, end: Some(Position::parse(end)?) },
+            Some((start, end)) => {
+                Self { start: Some(Position::parse(start)?), end: Some(Position::parse(end)?) }
+            }
         })
     }
 }
 
 impl Serialize for Interval {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let empty = Bytes::default();
+        let empty = Position::default();
         let start = self.start.as_ref().unwrap_or(&empty);
         match &self.end {
-            None => start.serialize(serializer),
+            None => serializer.serialize_str(&start.to_string()),
             Some(end) => serializer.collect_str(&format_args!("{start}..{end}")),
         }
     }

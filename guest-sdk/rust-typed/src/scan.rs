@@ -2,6 +2,7 @@
 
 use crate::{
     Data, Entry, Key, Page, PageRequest, Prefix,
+    cursor::Source,
     selection::{Comparison, Selection},
     table::read,
 };
@@ -32,14 +33,14 @@ macro_rules! bounds {
 /// A selection of rows. Created by [`Table::scan`](crate::Table::scan).
 #[must_use]
 pub struct Scan<'a, K, V> {
-    table: &'static str,
+    source: Source,
     selection: Selection<'a>,
     types: PhantomData<fn() -> (K, V)>,
 }
 
 impl<'a, K, V> Scan<'a, K, V> {
-    pub(crate) fn new(table: &'static str, selection: Selection<'a>) -> Self {
-        Self { table, selection, types: PhantomData }
+    pub(crate) fn new(source: Source, selection: Selection<'a>) -> Self {
+        Self { source, selection, types: PhantomData }
     }
 }
 
@@ -61,15 +62,15 @@ impl<K: Key, V: Data> Scan<'_, K, V> {
 
     /// Iterates over keys and rows, reading them on demand.
     pub fn rows(self) -> impl Iterator<Item = (K, V)> {
-        let table = self.table;
+        let table = self.source.table;
         self.selection.rows(move |key, row| read(table, key, row))
     }
 
     /// Returns one page. No cursor reaches rows outside the selection.
     ///
-    /// If the cursor is too long to be a key, the page is empty and the call is rejected with `INVALID_ARGUMENTS`.
+    /// If the cursor is not one of this table, the page is empty and the call is rejected with `INVALID_ARGUMENTS`.
     pub fn page(self, request: &PageRequest) -> Page<K, V> {
-        page(self.table, &self.selection, request)
+        page(&self.source, &self.selection, request)
     }
 }
 
@@ -77,14 +78,14 @@ impl<K: Key, V: Data> Scan<'_, K, V> {
 /// key order. Created by [`Index::scan`](crate::Index::scan).
 #[must_use]
 pub struct IndexScan<'a, K, V, I> {
-    table: &'static str,
+    source: Source,
     selection: Selection<'a>,
     types: PhantomData<fn(I) -> (K, V)>,
 }
 
 impl<'a, K: Key, V: Data, I> IndexScan<'a, K, V, I> {
-    pub(crate) fn new(table: &'static str, selection: Selection<'a>) -> Self {
-        Self { table, selection, types: PhantomData }
+    pub(crate) fn new(source: Source, selection: Selection<'a>) -> Self {
+        Self { source, selection, types: PhantomData }
     }
 
     /// Selects the rows whose leading fields have these values. Replaces an earlier prefix.
@@ -104,20 +105,20 @@ impl<'a, K: Key, V: Data, I> IndexScan<'a, K, V, I> {
 
     /// Iterates over the table's keys and rows, reading them on demand.
     pub fn rows(self) -> impl Iterator<Item = (K, V)> {
-        let table = self.table;
+        let table = self.source.table;
         self.selection.rows(move |key, row| read(table, key, row))
     }
 
     /// Returns one page, like [`Scan::page`].
     pub fn page(self, request: &PageRequest) -> Page<K, V> {
-        page(self.table, &self.selection, request)
+        page(&self.source, &self.selection, request)
     }
 }
 
-fn page<K: Key, V: Data>(table: &str, selection: &Selection, request: &PageRequest) -> Page<K, V> {
+fn page<K: Key, V: Data>(source: &Source, selection: &Selection, request: &PageRequest) -> Page<K, V> {
     let mut rows = Vec::new();
-    let next = selection.page(request, &mut |key, row| {
-        let (key, value) = read(table, key, row);
+    let next = selection.page(source, request, &mut |key, row| {
+        let (key, value) = read(source.table, key, row);
         rows.push(Entry { key, value });
     });
     Page { rows, next }

@@ -1,7 +1,13 @@
 //! Selects the store keys of a scan, and reads its rows. This is the non-generic part of scans, which is
 //! compiled only once.
 
-use crate::{Bytes, Cursor, PageRequest, View, layout, page::Interval, raw};
+use crate::{
+    Cursor, PageRequest, View,
+    cursor::{Position, Source},
+    layout,
+    page::Interval,
+    raw,
+};
 use std::borrow::Cow;
 
 /// The maximum total size of the stored values in a page of more than one row.
@@ -61,21 +67,32 @@ impl<'a> Selection<'a> {
     }
 
     /// Passes the encoded key and the JSON of each row of a page to `add`, and returns the next cursor.
-    pub(crate) fn page(&self, request: &PageRequest, add: &mut dyn FnMut(&[u8], &[u8])) -> Option<Cursor> {
-        let key = |cursor: &Option<Bytes>| cursor.as_ref().map(|cursor| self.key(cursor));
-        let (after, through) =
-            request.after.as_ref().map_or((None, None), |Cursor(both)| (key(&both.start), key(&both.end)));
-        if after.iter().chain(&through).any(|key| key.len() > layout::KEY_BYTES_MAX) {
+    pub(crate) fn page(
+        &self,
+        source: &Source,
+        request: &PageRequest,
+        add: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> Option<Cursor> {
+        let (start, end) = request
+            .after
+            .as_ref()
+            .map_or((None, None), |Cursor(both)| (both.start.as_ref(), both.end.as_ref()));
+        let is_valid = |position: &Position| {
+            self.base_bytes + position.parts.len() <= layout::KEY_BYTES_MAX && source.accepts(position)
+        };
+        if !start.into_iter().chain(end).all(is_valid) {
             self.view.has_invalid_cursor.set(true);
             return None;
         }
+        let [after, through] =
+            [start, end].map(|position| position.map(|position| self.key(&position.parts)));
         let limit = u32::from(request.limit.unwrap_or_default().0);
         let (mut count, mut bytes, mut last) = (0, 0, Vec::new());
         for pair in self.pairs(after, through, limit + 1) {
             let Some((key, row)) = self.row(&pair) else { continue };
             bytes += row.len();
             if count == limit || count > 0 && bytes > PAGE_BYTES_MAX {
-                let start = Some(last.split_off(self.base_bytes).into());
+                let start = Some(source.position(last.split_off(self.base_bytes)));
                 return Some(Cursor(Interval { start, end: None }));
             }
             add(key, &row);

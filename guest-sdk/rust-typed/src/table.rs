@@ -1,7 +1,9 @@
 //! Typed tables: reading and writing rows.
 
 use crate::{
-    AsKey, Context, Data, IndexError, Key, Page, PageRequest, Scan, View, compact, decode,
+    AsKey, Context, Data, IndexError, Key, Page, PageRequest, Scan, View, compact,
+    cursor::Source,
+    decode,
     definition::{TableDefinition, checked_name},
     describe::schema,
     import,
@@ -14,6 +16,8 @@ use serde::de::DeserializeOwned;
 use std::marker::PhantomData;
 
 const REMEDY: &str = "raise the state version, and convert the table in the `#[migrate]` function";
+const KEY_REMEDY: &str =
+    "raise the state version, and call `move_rows` with the old key type in the `#[migrate]` function";
 
 /// An ordered map from `K` to rows of `V`. Declare it as a constant in the `#[plugin]` block.
 ///
@@ -92,7 +96,7 @@ impl<K: Key, V: Data> Table<K, V> {
     /// Selects all rows in key order. The result can be narrowed and reversed.
     #[track_caller]
     pub fn scan<'a>(&self, ctx: &'a View) -> Scan<'a, K, V> {
-        Scan::new(self.name, Selection::new(ctx, ctx.table_prefix(self.name), None))
+        Scan::new(Source::new::<K>(self.name, None), Selection::new(ctx, ctx.table_prefix(self.name), None))
     }
 
     /// Returns one page of all rows, in key order.
@@ -106,7 +110,7 @@ impl<K: Key, V: Data> Table<K, V> {
 pub(crate) fn read_key<K: Key>(table: &str, encoded_key: &[u8]) -> K {
     let mut rest = encoded_key;
     let Some(key) = K::take(&mut rest).filter(|_| rest.is_empty()) else {
-        panic!("the key {} in table {table} does not fit its type; {REMEDY}", encoded_key.escape_ascii());
+        panic!("the key {} in table {table} does not fit its type; {KEY_REMEDY}", encoded_key.escape_ascii());
     };
     key
 }

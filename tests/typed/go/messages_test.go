@@ -234,6 +234,9 @@ func TestFetch(t *testing.T) {
 	}
 	equal(t, decode(`["ok"]`), nil)
 	equal[any](t, value, []any{"ok"})
+	var exact struct{ ID int64 }
+	equal(t, typed.HTTPResponse{Body: []byte(`{"id":9007199254740993}`)}.JSON(&exact), nil)
+	equal(t, exact.ID, 1<<53+1)
 	mentions(t, decode(strings.Repeat("1", 32<<10)), "truncated")
 	mentions(t, decode(nested(65)), "64 nested")
 }

@@ -84,7 +84,7 @@ func decodeResponse(reply []byte) (HTTPResponse, error) {
 func (r HTTPResponse) Text() string { return replaceInvalid(string(r.Body)) }
 
 // JSON decodes the body as json.Unmarshal does. It fails if the body is truncated, or nests more than 64 arrays and
-// objects.
+// objects. A number in an `any` becomes a float64, which rounds integers beyond 2⁵³, so use int64 or json.Number.
 func (r HTTPResponse) JSON(pointer any) error {
 	if r.Truncated {
 		return errors.New("cannot decode the response: its body is truncated")

@@ -86,3 +86,52 @@ func Convert[K comparable, Old, V any](m *Migration, table Table[K, V], convert 
 		}
 	}
 }
+
+// Clear deletes every row of a table, under every routing key. The table need not be defined.
+func (m *Migration) Clear(table string) {
+	for route := range m.Routes() {
+		clearTable(routePrefix(route), table)
+	}
+}
+
+func clearTable(route, name string) {
+	for _, tag := range []string{entryTag, rowTag} {
+		prefix := route + tag + encodeText(name)
+		rawStore.DeleteRange([]byte(prefix), []byte(prefix+beyond))
+	}
+}
+
+// aside is the name of a temporary table. No defined table has it, and it makes no store key longer.
+const aside = ""
+
+// Move moves every row of the table named from to another, under every routing key. OldK and Old are the types of the
+// stored keys and rows, whose table need not be defined. To change only the keys, pass the name of the same table.
+// Move panics if a new key is taken.
+func Move[OldK, K comparable, Old, V any](m *Migration, from string, to Table[K, V], convert func(OldK, Old) (K, V)) {
+	old, source := Range[OldK, Old]{table: &table{name: from}}, &table{name: from}
+	if from == to.table.name {
+		source.name = aside
+	}
+	for route := range m.Routes() {
+		prefix := routePrefix(route)
+		base := source.base(prefix)
+		if source.name != from {
+			// Otherwise, new keys could meet old ones.
+			stored := old.table.base(prefix)
+			for key, row := range scan(stored, stored+beyond, maxBatchPairs, false) {
+				rawStore.Put([]byte(base+key[len(stored):]), row)
+			}
+			clearTable(prefix, from)
+		}
+		for storeKey, stored := range scan(base, base+beyond, maxBatchPairs, false) {
+			row := old.decodeRow(storeKey[len(base):], stored)
+			key, value := convert(row.Key, row.Value)
+			if rawStore.Has(to.table.storeKey(route, partsOf(&key))) {
+				panic(fmt.Sprintf("cannot move row %v of table %s, because table %s already has the key %v; "+
+					"give each row its own key", row.Key, from, to.table.name, key))
+			}
+			to.Put(route, key, value)
+		}
+		clearTable(prefix, source.name)
+	}
+}

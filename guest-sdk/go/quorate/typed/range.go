@@ -1,13 +1,9 @@
 package typed
 
 import (
-	"encoding/base64"
 	"fmt"
 	"iter"
 	"reflect"
-	"strings"
-
-	"quorate/internal/codec"
 )
 
 const (
@@ -134,9 +130,9 @@ func (r Range[K, V]) Page(ctx Reader, request PageRequest) (page Page[K, V], _ e
 	base := r.base(ctx)
 	start, end := base+r.start, base+r.end
 	if request.After != nil {
-		after, through, ok := parseCursors(base, *request.After)
+		after, through, ok := parseCursors(base, *request.After, r.cursorSuffix(), r.cursorParts())
 		if !ok {
-			return page, InvalidArgument("after", "expected the cursor of a previous page, or START..END")
+			return page, InvalidArgument("after", "expected the cursor of a page of the same table or index, or START..END")
 		}
 		// Cursors can only narrow the range.
 		switch {
@@ -160,7 +156,7 @@ func (r Range[K, V]) Page(ctx Reader, request PageRequest) (page Page[K, V], _ e
 	last, size := "", 0
 	for key, stored := range scan(start, end, limit+1, r.reverse) {
 		if size += len(stored); isFull(len(page.Rows), limit, size) {
-			page.Next = encodeCursor(last)
+			page.Next = r.encodeCursor(last)
 			break
 		}
 		last = key[len(base):]
@@ -169,32 +165,8 @@ func (r Range[K, V]) Page(ctx Reader, request PageRequest) (page Page[K, V], _ e
 	return page, nil
 }
 
-// parseCursors returns the store keys of a cursor, or of the two in START..END. The key of an absent cursor is empty.
-func parseCursors(base, text string) (after, through string, ok bool) {
-	key := func(cursor string) (string, bool) {
-		decoded, ok := codec.ParseBase64(cursor)
-		return base + string(decoded), ok && len(base)+len(decoded) <= maxStoreKeyBytes
-	}
-	first, last, hasEnd := strings.Cut(text, "..")
-	if hasEnd {
-		if through, ok = key(last); !ok || last == "" {
-			return "", "", false
-		}
-		if first == "" {
-			return "", through, true
-		}
-	}
-	after, ok = key(first)
-	return after, through, ok
-}
-
 // isFull reports whether a page must end before a row. The size includes that row.
 func isFull(rows, limit, size int) bool { return rows == limit || rows > 0 && size > maxPageBytes }
-
-func encodeCursor(last string) *string {
-	cursor := base64.StdEncoding.EncodeToString([]byte(last))
-	return &cursor
-}
 
 // base returns the common prefix of the store keys that the range selects from.
 func (r Range[K, V]) base(ctx Reader) string {

@@ -17,7 +17,7 @@ type table struct {
 	indexes []*index // sorted by name
 }
 
-// NewTable defines a table. The name is part of every store key, so renaming a table hides its rows.
+// NewTable defines a table. The name is part of every store key, so renaming a table needs [Move].
 func NewTable[K comparable, V any](p *Plugin, name string) Table[K, V] {
 	t := &table{plugin: p, name: name}
 	p.define(definition{section: tables, name: name, describe: func(schemas *codec.Schemas) codec.Object {
@@ -97,8 +97,8 @@ func (r Range[K, V]) decodeRow(encodedKey string, stored []byte) Row[K, V] {
 }
 
 func (t *table) failOnKey(encoded string, key any) {
-	panic(fmt.Sprintf("table %s: the stored key %q does not fit %T; restore the key type, "+
-		"and migrate the rows to a new table", t.name, encoded, key))
+	panic(fmt.Sprintf("table %s: the stored key %q does not fit %T; raise the state version, "+
+		"and migrate the rows with typed.Move from the old key type", t.name, encoded, key))
 }
 
 func (r Range[K, V]) decodeValue(key K, stored []byte) V {

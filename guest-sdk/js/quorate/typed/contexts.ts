@@ -1,19 +1,18 @@
 // The parts of contexts that are the same in every call. They are created during the build.
 
 import { callerOf } from "./access.ts";
-import { type Binary, fromBytes, toBytes, toUtf8 } from "./binary.ts";
+import { toBytes, toUtf8 } from "./binary.ts";
 import { expected, invalid, Rejection } from "./errors.ts";
-import { type Host, prefixEnd, Store } from "./host.ts";
+import { type Host, Store } from "./host.ts";
 import { IndexStates } from "./index-state.ts";
 import { indexedTable } from "./indexes.ts";
-import { decodeRoute, DUE_INDEX, encodeRoute, ENTRY, ROUTES, ROW, text, textEnd } from "./keys.ts";
+import { text } from "./keys.ts";
 import type { Plugin, PluginTable } from "./plugin.ts";
 import { TIME_MS_MAX } from "./scalars.ts";
 import type { Scheduler } from "./scheduler.ts";
-import type { Schema } from "./schema.ts";
 import { sending } from "./sending.ts";
 import { type Scope, TableAccess } from "./tables.ts";
-import type { MigrationStore, Position } from "./types.ts";
+import type { Position } from "./types.ts";
 
 const LOG_LEVELS = ["trace", "debug", "info", "warn", "error"] as const;
 
@@ -29,7 +28,7 @@ export function undeclared(kind: string, name: string): never {
   throw new TypeError(`the plugin declares no ${kind} \`${name}\``);
 }
 
-function environment(host: Host) {
+export function environment(host: Host) {
   const log = LOG_LEVELS.map((level) => [level, (...values: unknown[]) => host.log(level, values)] as const);
   return { log: Object.fromEntries(log), group: host.group, random: host.random };
 }
@@ -39,7 +38,7 @@ export function access(table: PluginTable, host: Host, states: IndexStates, scop
   return indexes.length ? indexedTable(table, indexes, host, states, scope) : new TableAccess(table, host, scope);
 }
 
-function tables(plugin: Plugin, host: Host, states: IndexStates, scope: Scope) {
+export function tables(plugin: Plugin, host: Host, states: IndexStates, scope: Scope) {
   return Object.fromEntries(Array.from(plugin.tables, ([name, table]) => [name, access(table, host, states, scope)]));
 }
 
@@ -127,52 +126,4 @@ export function commandContexts(
     time: new Date(timeMs),
     routingKey,
   });
-}
-
-export function migrationStore(store: Store): MigrationStore {
-  const binary = (value: Uint8Array | string): Binary => (typeof value === "string" ? toUtf8(value) : fromBytes(value));
-  return {
-    get(key) {
-      const value = store.get(binary(key));
-      return value === undefined ? undefined : toBytes(value);
-    },
-    put: (key, value) => store.put(binary(key), binary(value)),
-    delete: (key) => store.delete(binary(key)),
-    *prefix(prefix) {
-      const start = binary(prefix);
-      // A loop that adopts every key must not meet the rows that it has written.
-      yield* store.scan(start, start ? prefixEnd(start) : "\xfe");
-      if (!start) yield* store.scan("\xff", null);
-    },
-  };
-}
-
-export function migrationContext(plugin: Plugin, host: Host) {
-  const store = new Store(host.store);
-  const states = new IndexStates(store, plugin.indexes);
-  const scope = (routingKey: string) => ({ route: encodeRoute(host.range, routingKey), writable: true });
-  const under = (routingKey: string) => tables(plugin, host, states, scope(routingKey));
-
-  function* routingKeys() {
-    let key = store.firstKey(ROUTES, DUE_INDEX);
-    while (key) {
-      const route = key.slice(ROUTES.length, textEnd(key, ROUTES.length));
-      // A route can have only the entries of a dropped index, until the build removes them.
-      const isEntry = key[ROUTES.length + route.length] === ENTRY;
-      if (!isEntry) yield decodeRoute(host.range, route);
-      key = store.firstKey(ROUTES + route + (isEntry ? ROW : "\xff"), DUE_INDEX);
-    }
-  }
-
-  function convert(name: string, old: Schema, change: (row: unknown, key: unknown, routingKey: string) => unknown) {
-    const table = plugin.tables.get(name) ?? undeclared("table", name);
-    const oldTable = { ...table, row: plugin.codecs.stored(old), checked: undefined };
-    for (const routingKey of routingKeys()) {
-      const source = new TableAccess(oldTable, host, scope(routingKey));
-      const target = access(table, host, states, scope(routingKey));
-      for (const { key, value } of source.entries()) target.put(key, change(value, key, routingKey));
-    }
-  }
-
-  return { ...environment(host), db: under(""), store: migrationStore(store), under, routingKeys, convert };
 }

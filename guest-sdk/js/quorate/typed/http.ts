@@ -30,7 +30,10 @@ export interface HttpBody {
   readonly body: Uint8Array;
   /** Decodes the body as UTF-8, and replaces invalid sequences. After 4 KiB that have them, the rest is Latin-1. */
   readonly text: () => string;
-  /** Throws if the body is truncated, is not JSON, or nests more than 64 levels. */
+  /**
+   * Throws if the body is truncated, is not JSON, or nests more than 64 levels. Like `JSON.parse`, it rounds integers
+   * beyond 2^53. To keep them exact, pass `text()` to a parser such as lossless-json.
+   */
   readonly json: () => unknown;
 }
 

@@ -2,20 +2,13 @@
 // timer for an SDK that has this file.
 
 import { type Binary, fromBytes, toBytes } from "./binary.ts";
+import type { Cursors } from "./cursors.ts";
 import { excerpt, invalid, Mismatch, Rejection } from "./errors.ts";
 import { type Host, KEY_BYTES_MAX, type Pair, Store, type TextStore } from "./host.ts";
 import { type CompiledIndex, entryKey, indexBase, readFields, violationKey } from "./index-definitions.ts";
 import type { IndexStates } from "./index-state.ts";
 import { AFTER_ALL_PARTS, ROUTES, VIOLATION } from "./keys.ts";
-import {
-  type Cursors,
-  type Page,
-  type PageOptions,
-  type RangeOptions,
-  readPage,
-  type Rows,
-  scanRange,
-} from "./scans.ts";
+import { type Page, type PageOptions, type RangeOptions, readPage, type Rows, scanRange } from "./scans.ts";
 import { BuiltIn } from "./schema.ts";
 import { type CompiledTable, type RowWriter, type Scope, TableAccess } from "./tables.ts";
 
@@ -177,7 +170,7 @@ class IndexAccess implements UniqueIndexReader<unknown, unknown, unknown>, Rows<
   }
 
   page(options: PageOptions<unknown> = {}): Page<unknown, unknown> {
-    return readPage(this, indexBase(this.index, this.scope.route), options);
+    return readPage(this, this.index, indexBase(this.index, this.scope.route), options);
   }
 
   /** Yields one row at a time, so that it reads none that the caller has changed since, or does not need. */

@@ -13,6 +13,7 @@ import {
   u32,
 } from "./binary.ts";
 import type { Codecs } from "./codecs.ts";
+import type { PartType } from "./cursors.ts";
 import { expected } from "./errors.ts";
 import type { Range } from "./host.ts";
 import type { JsonSchema } from "./json-schema.ts";
@@ -103,6 +104,7 @@ export class KeyCodec {
   /** Whether a key is any safe integer. */
   readonly isInteger;
   private readonly parts;
+  readonly types: PartType[];
   /** The forms of the parts, unless the host would render a key differently than its JSON Schema. */
   readonly forms;
 
@@ -113,8 +115,9 @@ export class KeyCodec {
       if (items || !["string", "integer", "int64"].includes(native ?? String(type))) {
         throw new Error("a key must be a string, an integer such as z.int() or z.int64(), or a fixed tuple of these");
       }
-      return { isBigInt: native === "int64", check: encoders.of(part) };
+      return { isText: (native ?? type) === "string", isBigInt: native === "int64", check: encoders.of(part) };
     });
+    this.types = this.parts.map(({ isText }) => (isText ? "string" : "integer"));
     this.checkScalar = prefixItems ? undefined : this.parts[0]?.check;
     this.isText = this.checkScalar === checkedText;
     this.isInteger = this.checkScalar !== undefined && this.checkScalar === SCALARS.integer?.encode;

@@ -2,13 +2,14 @@
 
 import { checkAccess, Forbidden } from "./access.ts";
 import { type Binary, fromBytes, toBytes, toUtf8 } from "./binary.ts";
-import { commandContexts, type Current, migrationContext, queryContexts, undeclared } from "./contexts.ts";
+import { commandContexts, type Current, queryContexts, undeclared } from "./contexts.ts";
 import { excerpt, invalid, invalidArguments, Mismatch, Rejection } from "./errors.ts";
 import { type Host, type Range, Store } from "./host.ts";
 import { DryRun, importRows } from "./importing.ts";
 import { BUILD_TIMER, IndexBuilder, UPGRADE_TIMER } from "./index-builds.ts";
 import { decodeRoute, encodePosition, encodeRoute, readText, ROUTING_KEY_BYTES_MAX } from "./keys.ts";
 import { keepLayouts } from "./layouts.ts";
+import { migrationContext } from "./migrations.ts";
 import { operate, requireOperator } from "./operations.ts";
 import { ANSWER, decodeAnswer, outcomeOf } from "./outcomes.ts";
 import { BUILT_IN_CODES, describe, type Method, type Plugin } from "./plugin.ts";

@@ -1,6 +1,7 @@
 // Bounds and pages, which tables and indexes share.
 
-import { type Binary, fromBytes, parseBase64 } from "./binary.ts";
+import { type Binary, fromBytes } from "./binary.ts";
+import { type CursorFormat, type Cursors, parseCursors, writeCursor } from "./cursors.ts";
 import { invalid, invalidArguments, Mismatch } from "./errors.ts";
 import { KEY_BYTES_MAX, type Pair, type Store, successor } from "./host.ts";
 import { AFTER_ALL_PARTS } from "./keys.ts";
@@ -24,7 +25,7 @@ export interface RangeOptions<K> {
 export interface PageOptions<K> extends RangeOptions<K> {
   /**
    * The `next` cursor of the previous page, or `START..END` for the rows after one cursor up to and including another.
-   * No cursor leads outside the table, routing key, prefix or bounds.
+   * A cursor of another table or index is rejected, and none leads outside the routing key, prefix or bounds.
    */
   after?: string | undefined;
   /** From 1 to 1,000 rows. The default is 100. */
@@ -43,23 +44,7 @@ export interface Order {
   subject: string;
   /** Throws a Mismatch. */
   keys: { encodePrefix(parts: unknown): Binary };
-}
-
-/** The decoded `after` of a page. In the scan's direction, the page follows `start`, and does not pass `end`. */
-export interface Cursors {
-  start?: Binary | undefined;
-  end?: Binary | undefined;
-}
-
-function parseCursors(after: unknown, baseBytes: number): Cursors {
-  const parse = (text: unknown) => {
-    const cursor = parseBase64(text);
-    if (cursor !== undefined && baseBytes + cursor.length <= KEY_BYTES_MAX) return cursor;
-    throw invalidArguments(new Mismatch("expected the `next` cursor of a page, or START..END", ["after"]));
-  };
-  const [start, end, ...rest] = typeof after === "string" ? after.split("..") : [];
-  if (!end || rest.length > 0) return { start: parse(after) };
-  return { start: start ? parse(start) : undefined, end: parse(end) };
+  cursors: CursorFormat;
 }
 
 function encodeOption({ subject, keys }: Order, option: string, value: unknown): Binary {
@@ -131,6 +116,7 @@ const PAGE_BATCH_ROWS_MAX = 128;
 
 export function readPage<P extends Pair>(
   source: Rows<P>,
+  order: Order,
   base: Binary,
   options: PageOptions<unknown>,
 ): Page<unknown, unknown> {
@@ -139,7 +125,7 @@ export function readPage<P extends Pair>(
     throw invalidArguments(new Mismatch(`expected an integer from 1 to ${PAGE_ROWS_MAX}`, ["limit"]));
   }
   const baseBytes = base.length;
-  const cursors = after === undefined ? undefined : parseCursors(after, baseBytes);
+  const cursors = after === undefined ? undefined : parseCursors(after, order, baseBytes);
   const checked = source.checkedPage?.(base, options, cursors, limit);
   if (checked) return checked;
   const rows: { key: unknown; value: unknown }[] = [];
@@ -149,7 +135,7 @@ export function readPage<P extends Pair>(
     for (const pair of pairs) {
       valueBytes += pair.value.length;
       if (last && (rows.length === limit || valueBytes > PAGE_VALUE_BYTES_MAX)) {
-        return { rows, next: btoa(fromBytes(last.key).slice(baseBytes)) };
+        return { rows, next: writeCursor(order.cursors, fromBytes(last.key).slice(baseBytes)) };
       }
       rows.push(source.decode(pair, baseBytes));
       last = pair;

@@ -1,5 +1,6 @@
 import { type Binary, fromBytes, fromUtf8, NO_BYTES, toBytes, u32 } from "./binary.ts";
 import type { Codecs } from "./codecs.ts";
+import { cursorFormat, type Cursors, writeCursor } from "./cursors.ts";
 import { invalid, Mismatch } from "./errors.ts";
 import { reviver } from "./generators.ts";
 import { type Host, type Pair, Store } from "./host.ts";
@@ -9,16 +10,7 @@ import type { JsonSchema } from "./json-schema.ts";
 import { EMPTY_ROUTE, KeyCodec, ROUTES, ROW, SMALL_INTEGER, text } from "./keys.ts";
 import { type CheckedRows, lazyPage } from "./lazy-pages.ts";
 import { rowShape } from "./row-shapes.ts";
-import {
-  type Cursors,
-  keyRange,
-  type Page,
-  type PageOptions,
-  type RangeOptions,
-  readPage,
-  type Rows,
-  scanRange,
-} from "./scans.ts";
+import { keyRange, type Page, type PageOptions, type RangeOptions, readPage, type Rows, scanRange } from "./scans.ts";
 import { type Output, rewrites, type Schema, unchanged } from "./schema.ts";
 
 /** The declaration of a table. Methods reach its rows through `ctx.db`. */
@@ -131,7 +123,8 @@ export function compileTable(name: string, table: Table, codecs: Codecs) {
   const [validateKey, row] = [codecs.keyValidator(table.key, keyJson), codecs.stored(table.row)];
   const smallKey = keys.isInteger ? smallKeyOf(tag) : undefined;
   const checked = checkedRows(table, keys, row.json, codecs);
-  return { name, subject, tag, keyJson, keys, decodeKey, smallKey, validateKey, row, checked };
+  const cursors = cursorFormat([name], keys.types);
+  return { name, subject, tag, keyJson, keys, cursors, decodeKey, smallKey, validateKey, row, checked };
 }
 
 export type CompiledTable = ReturnType<typeof compileTable>;
@@ -201,7 +194,7 @@ export class TableAccess implements TableWriter<unknown, unknown>, Rows<Pair> {
   }
 
   page(options: PageOptions<unknown> = {}): Page<unknown, unknown> {
-    return readPage(this, this.base(), options);
+    return readPage(this, this.table, this.base(), options);
   }
 
   /** The common prefix of the rows' store keys. */
@@ -217,9 +210,8 @@ export class TableAccess implements TableWriter<unknown, unknown>, Rows<Pair> {
     if (!this.table.checked) return undefined;
     const bounds = keyRange(this.store, this.table, base, options, cursors);
     const page = this.checkedScan(bounds, limit, options.reverse ?? false, base.length);
-    return (
-      page && lazyPage(page.table, page.rows, page.next ? btoa(fromBytes(page.next).slice(base.length)) : undefined)
-    );
+    const next = page?.next ? writeCursor(this.table.cursors, fromBytes(page.next).slice(base.length)) : undefined;
+    return page && lazyPage(page.table, page.rows, next);
   }
 
   /** Returns undefined unless the host has checked the rows. */
@@ -263,14 +255,12 @@ export class TableAccess implements TableWriter<unknown, unknown>, Rows<Pair> {
 
   decode(pair: Pair, baseBytes: number): { key: unknown; value: unknown } {
     const { keys, row } = this.table;
-    const key = fromBytes(pair.key).slice(baseBytes);
+    let key: unknown;
     try {
-      return {
-        key: keys.decode(key),
-        value: row.decode(JSON.parse(this.text.decode(pair.value) || damaged(pair.value))),
-      };
+      key = keys.decode(fromBytes(pair.key).slice(baseBytes));
+      return { key, value: row.decode(JSON.parse(this.text.decode(pair.value) || damaged(pair.value))) };
     } catch (error) {
-      throw this.outdated(pair.key, error);
+      throw key === undefined ? this.outdatedKey(pair.key, error) : this.outdated(pair.key, error);
     }
   }
 
@@ -281,6 +271,13 @@ export class TableAccess implements TableWriter<unknown, unknown>, Rows<Pair> {
   private describe(storeKey: Uint8Array): string {
     const key = fromBytes(storeKey).slice(this.base().length);
     return `row ${this.table.keys.show(key)} of table ${this.table.name}`;
+  }
+
+  private outdatedKey(storeKey: Uint8Array, error: unknown): Error {
+    return new TypeError(
+      `the key of the stored ${this.describe(storeKey)} does not fit its schema (${String(error)}); ` +
+        "increase stateVersion, and call ctx.move() with the old key's schema in migrate()",
+    );
   }
 
   private outdated(storeKey: Uint8Array, error: unknown): Error {

@@ -175,6 +175,18 @@ export interface MigrationContext<M extends Typed> extends Environment {
     old: S,
     convert: (row: Output<S>, key: Key<M, N>, routingKey: string) => Input<RowSchema<M, N>>,
   ) => void;
+  /**
+   * Moves every row of the table `from` to the table `to`, under every routing key. `old` describes the stored keys and
+   * rows, and need not be declared. To change only the keys, pass the same name twice. Throws if a new key is taken.
+   */
+  readonly move: <N extends keyof Tables<M>, K extends Schema, R extends Schema>(
+    from: string,
+    old: { key: K; row: R },
+    to: N,
+    convert: (row: Output<R>, key: Output<K>, routingKey: string) => { key: Key<M, N>; value: Input<RowSchema<M, N>> },
+  ) => void;
+  /** Deletes every row of a table, under every routing key. The table need not be declared. */
+  readonly clear: (table: string) => void;
   /** Yields the routing keys that have rows or pending calls, including `""`. */
   readonly routingKeys: () => Generator<string, void>;
   /** Returns the tables under a routing key. */

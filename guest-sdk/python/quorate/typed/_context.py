@@ -160,6 +160,11 @@ class Migration(QueryContext):
         """Returns a context for the tables of another routing key."""
         return Migration(routing_key, self.from_version)
 
+    def clear(self, table: str) -> None:
+        """Deletes every row of a table, under every routing key. The table need not be declared."""
+        for route in _keys.routes():
+            _keys.clear_table(_keys.ROUTES + _keys.encode_route(route), table)
+
     def routing_keys(self) -> list[str]:
         """Returns the routing keys that have rows or scheduled calls, including "" for methods without one."""
         return list(_keys.routes())

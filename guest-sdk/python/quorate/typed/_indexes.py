@@ -7,13 +7,14 @@ from typing import Any, ClassVar, Generic, TypeVar
 
 from .._host import store
 from ..store import KEY_BYTES_MAX, PAGE_PAIRS
-from . import _index_fields, _json, _keys
+from . import _index_fields, _keys
 from ._codec import Convert, Schema, defining
 from ._context import Context, Migration, QueryContext
+from ._cursors import Cursors
 from ._declarations import Rejection, check_name
 from ._entries import ENCODERS, Duplicate, IndexKeyTooLong, Layout, fields_of
 from ._json import Mismatch
-from ._scans import PAGE_BYTES_MAX, Page, Row, interval, narrow, page_limit, scan
+from ._scans import PAGE_BYTES_MAX, Page, Row, interval, page_limit, scan
 from ._table import Table
 
 K = TypeVar("K")
@@ -102,14 +103,14 @@ class Index(Generic[K, V, Values]):
         """Returns up to `limit` rows of `items` (100 by default) after a cursor, or fewer if they would exceed 64 KiB.
 
         Raises:
-            InvalidArguments: `after` is neither a cursor nor `START..END`, or `limit` is not 1 to 1,000.
+            InvalidArguments: `after` is neither its own cursor nor `START..END`, or `limit` is not 1 to 1,000.
         """
         limit = page_limit(limit)
         layout, route = self._locate(ctx)
         base, table_base = route + layout.infix, route + layout.table_infix
         start, end = interval(base, self._encode_leading, prefix, gt, gte, lt, lte)
         if after is not None:
-            start, end = narrow(base, start, end, after, reverse)
+            start, end = self._cursors.narrow(base, start, end, after, reverse)
         self._require_readable(ctx, layout, route)
         rows: list[Row[K, V]] = []
         size, last, get = 0, base, store().get
@@ -117,7 +118,7 @@ class Index(Generic[K, V, Values]):
             if (stored := get(table_base + key)) is not None:
                 size += len(stored)
                 if len(rows) == limit or (rows and size > PAGE_BYTES_MAX):
-                    return Page(rows, _json.encode_bytes(last[len(base) :]))
+                    return Page(rows, self._cursors.write(last[len(base) :]))
                 rows.append(Row(*self._load(key, stored)))
                 last = entry
         return Page(rows)
@@ -128,6 +129,8 @@ class Index(Generic[K, V, Values]):
         types = {name: kind for name, (kind, _) in fields.items()}
         self._layout = self._layout or Layout(self._table.name, self.name, self._is_unique, types)
         self._values = _keys.PartsEncoder([_value_encoder(kind, codec.encode) for kind, codec in fields.values()])
+        parts = [*types.values(), *([] if self._is_unique else self._table._key.types)]
+        self._cursors = Cursors(self._label, [self._table.name, self.name, *types], parts)
         described = [{"name": name, "type": kind} for name, kind in types.items()]
         return self._layout, {"fields": described, "unique": self._is_unique}
 

@@ -18,10 +18,10 @@ ENTRIES, ROWS, CALLS = b"\x00", b"\x01", b"\x02"
 POSITION = KeySpace(b"", nested=True)
 #: Sorts after every key part, so that appending it to leading parts skips all keys that start with them.
 AFTER_PARTS = b"\xff"
-_TERMINATOR = b"\x00\x01"
+TERMINATOR = b"\x00\x01"
 INTEGER, STRING = b"\x01", b"\x02"
-_STRING_PART = STRING + b"%b" + _TERMINATOR
-_ROUTE_PREFIX = ROUTES + b"%b" + _TERMINATOR
+_STRING_PART = STRING + b"%b" + TERMINATOR
+_ROUTE_PREFIX = ROUTES + b"%b" + TERMINATOR
 SIGN_BIT = 1 << 63
 #: An integer from 0 to `SMALL_MAX` is this prefix and four bytes, which needs no arithmetic on large numbers.
 SMALL_PREFIX, SMALL_MAX = INTEGER + b"\x80\x00\x00\x00", 2**32 - 1
@@ -32,33 +32,33 @@ _Part = tuple[Callable[[object], bytes], Callable[[bytes, int], tuple[object, in
 
 
 def text(value: str) -> bytes:
-    return value.encode().replace(b"\x00", b"\x00\xff") + _TERMINATOR
+    return value.encode().replace(b"\x00", b"\x00\xff") + TERMINATOR
 
 
 def read_text(source: bytes, start: int) -> tuple[str, int]:
     """Returns the text at `start`, and the offset after it."""
-    end = source.index(_TERMINATOR, start)
+    end = source.index(TERMINATOR, start)
     escaped = source[start:end]
-    return (escaped.replace(b"\x00\xff", b"\x00") if 0 in escaped else escaped).decode(), end + len(_TERMINATOR)
+    return (escaped.replace(b"\x00\xff", b"\x00") if 0 in escaped else escaped).decode(), end + len(TERMINATOR)
 
 
 def escape(value: bytes) -> bytes:
     """Like `text`, for bytes."""
-    return value.replace(b"\x00", b"\x00\xff") + _TERMINATOR
+    return value.replace(b"\x00", b"\x00\xff") + TERMINATOR
 
 
 def unescape(source: bytes, start: int) -> tuple[bytes, int]:
     """Like `read_text`, for bytes."""
-    end = source.index(_TERMINATOR, start)
-    return source[start:end].replace(b"\x00\xff", b"\x00"), end + len(_TERMINATOR)
+    end = source.index(TERMINATOR, start)
+    return source[start:end].replace(b"\x00\xff", b"\x00"), end + len(TERMINATOR)
 
 
 def skip_texts(source: bytes, at: int, count: int) -> int:
     """Returns the offset after `count` texts, or the length of `source` if it has fewer."""
     for _ in range(count):
-        if (end := source.find(_TERMINATOR, at)) < 0:
+        if (end := source.find(TERMINATOR, at)) < 0:
             return len(source)
-        at = end + len(_TERMINATOR)
+        at = end + len(TERMINATOR)
     return at
 
 
@@ -94,6 +94,13 @@ def routes() -> Iterator[str]:
         else:
             yield route
             start = end_of(pair[0][:end])
+
+
+def clear_table(route: bytes, name: str) -> None:
+    """Deletes a table's rows and index entries. `route` is the prefix of a routing key."""
+    for kind in ENTRIES, ROWS:
+        prefix = route + kind + text(name)
+        STORE.delete_range(prefix, prefix + AFTER_PARTS)
 
 
 def has_stray_keys() -> bool:
@@ -169,7 +176,9 @@ class KeyCodec(PartsEncoder):
         hint = unalias(hint)
         self.codec = derive(hint)
         self._is_tuple = get_origin(hint) is tuple
-        parts = [_part(derive(part)) for part in (get_args(hint) if self._is_tuple else [hint])]
+        codecs = [derive(part) for part in (get_args(hint) if self._is_tuple else [hint])]
+        parts = [_part(codec) for codec in codecs]
+        self.types = ["string" if codec.form() == ("string", None) else "integer" for codec in codecs]
         super().__init__([encode for encode, _ in parts])
         self._decoders = [decode for _, decode in parts]
         self.is_integer = self.codec.form() in (("integer", None), ("string", "int64"))

@@ -1,14 +1,11 @@
 """Bounds and pages, which tables and indexes share."""
 
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 from ..store import KEY_BYTES_MAX
-from . import _json
 from ._declarations import InvalidArguments
-from ._json import Mismatch
 from ._keys import AFTER_PARTS, STORE, end_of
 
 K = TypeVar("K")
@@ -58,25 +55,6 @@ def page_limit(limit: int | None) -> int:
     if not 1 <= limit <= PAGE_ROWS_MAX:
         raise InvalidArguments(f"limit: expected 1 to {PAGE_ROWS_MAX}", field="limit")
     return limit
-
-
-def narrow(base: bytes, start: bytes, end: bytes, after: str, reverse: bool) -> tuple[bytes, bytes]:
-    """Returns the part of an interval that `after` selects: a cursor, or `START..END`."""
-    first, separator, last = after.partition("..")
-    if first or not separator:
-        key = _cursor_key(base, first)
-        start, end = (start, min(end, key)) if reverse else (max(start, key + b"\0"), end)
-    if separator:
-        key = _cursor_key(base, last or None)
-        start, end = (max(start, key), end) if reverse else (start, min(end, key + b"\0"))
-    return start, end
-
-
-def _cursor_key(base: bytes, cursor: str | None) -> bytes:
-    with suppress(Mismatch):
-        if len(key := base + _json.decode_bytes(cursor)) <= KEY_BYTES_MAX:
-            return key
-    raise InvalidArguments("after: expected the `next` of an earlier page, or START..END", field="after")
 
 
 def scan(start: bytes, end: bytes, reverse: bool, batch: int) -> Iterator[tuple[bytes, bytes]]:

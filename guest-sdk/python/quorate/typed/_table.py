@@ -3,27 +3,31 @@
 from collections.abc import Callable, Iterator
 from enum import Enum
 from struct import Struct
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar, get_args
 
 from .._host import store
 from ..ranges import position_of
 from ..store import PAGE_PAIRS
-from . import _entries, _json, _keys
+from . import _entries, _keys
 from ._codec import Schema, derive, stored_form
 from ._compiler import compiled
 from ._context import Context, Migration, QueryContext
+from ._cursors import Cursors
 from ._declarations import Declaration
 from ._flat import row_reader
 from ._index_state import IndexSet, State
 from ._json import Mismatch
 from ._keys import SMALL_MAX, SMALL_PREFIX, STORE
-from ._scans import PAGE_BYTES_MAX, Page, Row, interval, narrow, page_limit, scan
+from ._scans import PAGE_BYTES_MAX, Page, Row, interval, page_limit, scan
 
 K = TypeVar("K")
 V = TypeVar("V")
 Old = TypeVar("Old")
+OldK = TypeVar("OldK")
 Prefix = tuple[str | int | Enum, ...]
 
+#: The name of a temporary table. No declared table has it, and it makes no store key longer.
+_ASIDE = ""
 _WRITERS = (Context, Migration)
 _from_bytes = int.from_bytes
 
@@ -111,18 +115,18 @@ class Table(Declaration, Generic[K, V]):
         """Returns up to `limit` rows of `items` (100 by default) after a cursor, or fewer if they would exceed 64 KiB.
 
         Raises:
-            InvalidArguments: `after` is neither a cursor nor `START..END`, or `limit` is not 1 to 1,000.
+            InvalidArguments: `after` is neither its own cursor nor `START..END`, or `limit` is not 1 to 1,000.
         """
         limit, base = page_limit(limit), self._base(ctx)
         start, end = interval(base, self._encode_leading, prefix, gt, gte, lt, lte)
         if after is not None:
-            start, end = narrow(base, start, end, after, reverse)
+            start, end = self._cursors.narrow(base, start, end, after, reverse)
         rows: list[Row[K, V]] = []
         size, offset = 0, len(base)
         for location, stored in scan(start, end, reverse, limit + 1):
             size += len(stored)
             if len(rows) == limit or (rows and size > PAGE_BYTES_MAX):
-                return Page(rows, _json.encode_bytes(self._key.encode(rows[-1].key)))
+                return Page(rows, self._cursors.write(self._key.encode(rows[-1].key)))
             key = self._load_key(location, offset)
             rows.append(Row(key, self._load(self._read, key, stored)))
         return Page(rows)
@@ -143,6 +147,41 @@ class Table(Declaration, Generic[K, V]):
                 else:
                     STORE.put(location, self._row.dump(row, self._row_label))
 
+    def move_from(self, ctx: Migration, old: "Table[OldK, Old]", function: Callable[[OldK, Old], tuple[K, V]]) -> None:
+        """Moves every row of `old` to this table, under every routing key. The function returns the new key and row.
+
+        `old` need not be declared. To change only the keys, give it this table's name.
+
+        Raises:
+            ValueError: A new key is taken.
+        """
+        if not isinstance(ctx, Migration):
+            raise TypeError("`move_from` is available only in `migrate`")
+        types = get_args(getattr(old, "__orig_class__", None))
+        if not types:
+            raise TypeError(f'add the types of the stored rows, as in Table[...]("{old.name}")')
+        old._key, read = _keys.KeyCodec(types[0]), derive(types[1]).read
+        source = _ASIDE if old.name == self.name else old.name
+        for routing_key in _keys.routes():
+            scoped = ctx.under(routing_key)
+            route = self._base(scoped).removesuffix(self._infix)
+            base = route + _keys.ROWS + _keys.text(source)
+            if source == _ASIDE:
+                # Otherwise, new keys could meet old ones.
+                for location, stored in STORE.prefix(route + self._infix):
+                    STORE.put(base + location.removeprefix(route + self._infix), stored)
+                _keys.clear_table(route, self.name)
+            for location, stored in STORE.prefix(base):
+                old_key = old._load_key(location, len(base))
+                key, row = function(old_key, old._load(read, old_key, stored))
+                if store().get(self._locate(scoped, key)) is not None:
+                    raise ValueError(
+                        f"cannot move the row {old_key!r} of the table `{old.name}`, because the table `{self.name}` "
+                        f"already has the key {key!r}; give each row its own key"
+                    )
+                self.put(scoped, key, row)
+            _keys.clear_table(route, source)
+
     def _derive(self, types: tuple[Any, ...]) -> Schema:
         self._key, self._row = _keys.KeyCodec(types[0]), stored_form(compiled(derive(types[1])))
         self._infix = _keys.ROWS + _keys.text(self.name)
@@ -150,6 +189,7 @@ class Table(Declaration, Generic[K, V]):
         self._small_infix = self._infix + SMALL_PREFIX
         self._pack_small = Struct(f">{len(self._small_infix)}sI").pack
         self._read = row_reader(self._row)
+        self._cursors = Cursors(f"the table `{self.name}`", [self.name], self._key.types)
         self._row_label = f"row for the table `{self.name}`"
         return {"key": self._key.codec.schema, "row": self._row.schema}
 
@@ -212,13 +252,19 @@ class Table(Declaration, Generic[K, V]):
         try:
             return self._key.decode(location, offset)
         except ValueError as error:
-            raise self._outdated(location[offset:], error) from None
+            raise self._outdated_key(location[offset:], error) from None
 
     def _load(self, read: Callable[[bytes], Any], key: object, stored: bytes) -> Any:
         try:
             return read(stored)
         except Mismatch as error:
             raise self._outdated(key, error) from None
+
+    def _outdated_key(self, encoded: bytes, error: ValueError) -> TypeError:
+        return TypeError(
+            f"the stored key {encoded!r} of the table `{self.name}` does not fit its type: {error}; increase "
+            "`state_version`, and call `move_from` with the old key type in `migrate`"
+        )
 
     def _outdated(self, key: object, error: ValueError) -> TypeError:
         return TypeError(

@@ -1,6 +1,6 @@
 //! The types of indexed fields, and their encoding.
 
-use crate::{AsKey, Int64, Time, Uint64, wire};
+use crate::{AsKey, Int64, Key, Time, Uint64, wire};
 use quorate_values::safe_integer;
 use serde::Serialize;
 use serde_json::Value;
@@ -103,6 +103,18 @@ pub fn push_field<T: IndexField + Serialize>(value: &T, bytes: &mut Vec<u8>) {
 }
 
 impl FieldType {
+    /// Removes an encoded value of this type from the start of `bytes`.
+    pub(crate) fn skip(self, bytes: &mut &[u8]) -> Option<()> {
+        match (self, *bytes) {
+            (Self::String, _) => return String::skip(bytes),
+            (Self::Integer, [LARGE_INTEGER_TAG, rest @ ..]) => *bytes = rest.get(size_of::<u64>()..)?,
+            (Self::Integer, _) => return Int64::skip(bytes),
+            (Self::Boolean, [BOOLEAN_TAG, _, rest @ ..]) => *bytes = rest,
+            (Self::Boolean, _) => return None,
+        }
+        Some(())
+    }
+
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::String => "string",

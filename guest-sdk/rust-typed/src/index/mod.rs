@@ -11,8 +11,8 @@ mod state;
 pub use error::IndexError;
 
 use crate::{
-    AsKey, Data, IndexScan, IndexValues, Key, Page, PageRequest, Table, View, layout, selection::Selection,
-    table, wire,
+    AsKey, Data, IndexScan, IndexValues, Key, Page, PageRequest, Table, View, cursor::Source, layout,
+    selection::Selection, table, wire,
 };
 use definition::IndexDefinition;
 use state::Status;
@@ -71,7 +71,8 @@ impl<K: Key, V: Data, I> Index<K, V, I> {
     #[track_caller]
     pub fn scan<'a>(&self, ctx: &'a View) -> Result<IndexScan<'a, K, V, I>, IndexError> {
         let (entries, table) = (self.open(ctx)?, self.definition.table);
-        Ok(IndexScan::new(table, Selection::new(ctx, entries, Some(ctx.table_prefix(table)))))
+        let source = Source::new::<K>(table, Some(self.definition));
+        Ok(IndexScan::new(source, Selection::new(ctx, entries, Some(ctx.table_prefix(table)))))
     }
 
     /// Returns one page of all rows, in index order.

@@ -8,6 +8,7 @@ mod event_keys;
 mod failing_calls;
 mod indexes;
 mod messages;
+mod moves;
 mod ranges;
 mod tables;
 #[path = "../../template/src/lib.rs"]

@@ -11,7 +11,7 @@ use quorate_types::GroupName;
 use std::collections::BTreeMap;
 
 pub(crate) const MIGRATION_REMEDY: &str =
-    "convert or delete these rows in the migration to a higher state version";
+    "convert, move or delete these rows in the migration to a higher state version";
 
 /// The command that checks, which determines what it refuses.
 #[derive(Clone, Copy, PartialEq, Eq)]

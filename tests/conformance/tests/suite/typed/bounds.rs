@@ -2,7 +2,7 @@
 
 use super::{
     probe::{Probe, assert_similar_fuel, request, result},
-    tables::{fill, pages},
+    tables::{HIGHEST, LOWEST, fill, pages},
 };
 use quorate_replica::Random;
 use serde_json::{Value, json};
@@ -82,14 +82,13 @@ pub(super) fn pages_between_bounds(probe: &mut Probe) {
 
 pub(super) fn cursors_do_not_widen_bounds(probe: &mut Probe) {
     fill_routes(probe);
-    let (lowest, highest) = ("AA==", "/w==");
     let mut keys = |after: &str, reverse: bool| {
         let (gt, lt) = (json!({"name": "a", "number": 0}), json!({"name": "a\0", "number": 0}));
         pages(probe, json!({"route": "r", "gt": gt, "lt": lt, "after": after, "reverse": reverse})).concat()
     };
-    assert_eq!(keys(lowest, false), [json!(["a", 1]), json!(["a\0", -1])]);
-    assert_eq!(keys(highest, true), [json!(["a\0", -1]), json!(["a", 1])]);
-    assert!(keys(highest, false).is_empty() && keys(lowest, true).is_empty());
+    assert_eq!(keys(LOWEST, false), [json!(["a", 1]), json!(["a\0", -1])]);
+    assert_eq!(keys(HIGHEST, true), [json!(["a\0", -1]), json!(["a", 1])]);
+    assert!(keys(HIGHEST, false).is_empty() && keys(LOWEST, true).is_empty());
 }
 
 pub(super) fn fuel_does_not_depend_on_the_rows_before_a_bound(probe: &mut Probe) {

@@ -3,7 +3,7 @@
 use super::{
     index_layout::{KEY_BYTES_MAX, STATE_KEY, assert_same_store, built_store, entry_key},
     orders::{Order, Orders, by_code, command, delete, fill, filled, ids, put, rejected, upgrade},
-    probe::{Probe, assert_similar_fuel, request, result},
+    probe::{Probe, assert_invalid, assert_similar_fuel, request, result},
 };
 use quorate_replica::ports::Outcome;
 use serde_json::{Value, json};
@@ -55,13 +55,24 @@ pub(super) fn uses_the_specified_layout_of_indexes(probe: &mut Probe) {
 
 /// A client may continue a page after an upgrade to another language.
 pub(super) fn uses_the_specified_cursors_of_indexes(probe: &mut Probe) {
-    fill(&mut probe.replica, "r", 0..3);
-    // 04 01, and the key 0.
-    let page = probe.query("ordersByPaid", &json!({"route": "r", "paid": true, "limit": 1}));
-    assert_eq!(page["next"], "BAEBgAAAAAAAAAA=");
-    for (after, expected) in [("BAEBgAAAAAAAAAA=", &[2][..]), ("AA==", &[0, 2][..]), ("/w==", &[][..])] {
-        let args = json!({"route": "r", "paid": true, "after": after});
-        assert_eq!(ids(&mut probe.replica, "ordersByPaid", &args).unwrap(), expected, "{after}");
+    fill(&mut probe.replica, "r", 0..6);
+    let vectors: Vec<Value> = serde_json::from_str(include_str!("../../../../typed/cursors.json")).unwrap();
+    for mut vector in vectors {
+        vector["args"]["route"] = json!("r");
+        let call =
+            probe.replica.query(&request(vector["method"].as_str().unwrap(), &vector["args"])).unwrap();
+        assert_eq!(
+            matches!(call.outcome, Outcome::Reply(_)),
+            vector["keys"].is_array(),
+            "{vector}: {call:?}"
+        );
+        if vector["keys"].is_null() {
+            assert_invalid(&call, "after");
+            continue;
+        }
+        let page = result(&call);
+        let keys: Value = page["rows"].as_array().unwrap().iter().map(|row| row["key"].clone()).collect();
+        assert_eq!((&keys, &page["next"]), (&vector["keys"], &vector["next"]), "{vector}");
     }
 }
 

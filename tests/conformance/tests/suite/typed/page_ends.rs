@@ -94,7 +94,8 @@ pub(super) fn pages_end_at_a_cursor(probe: &mut Probe) {
         }
 
         let too_long = format!("..{}", "A".repeat(8000));
-        for after in ["..", "AA==..", "AA==..?", "?..AA==", "AA==...AA==", "..AA==..AA==", &too_long] {
+        for form in ["..", "#..", "#..?", "?..#", "#...#", "..#..#", &too_long] {
+            let after = form.replace('#', cursor(0));
             let request = request(paged.method, &json!({"route": "r", "after": after}));
             assert_invalid(&probe.replica.query(&request).unwrap(), "after");
         }

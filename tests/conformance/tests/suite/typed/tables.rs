@@ -25,6 +25,10 @@ pub(super) fn pages(probe: &mut Probe, mut args: Value) -> Vec<Vec<Value>> {
     panic!("the pages do not end");
 }
 
+/// The cursors of the keys `("", i64::MIN)` and `("\u{10ffff}", 0)`, which enclose all rows of the tests.
+pub(super) const LOWEST: &str = "AgABAQAAAAAAAAAA";
+pub(super) const HIGHEST: &str = "AvSPv78AAQGAAAAAAAAAAA==";
+
 pub(super) fn pages_within_a_route_and_prefix(probe: &mut Probe) {
     // In UTF-8 order, which differs from UTF-16 order for the last two.
     let names = ["", "a", "a\0", "ab", "\u{feff}", "🎭"];
@@ -34,12 +38,12 @@ pub(super) fn pages_within_a_route_and_prefix(probe: &mut Probe) {
     let mut keys: Vec<_> = names.iter().flat_map(|name| [json!([name, -1]), json!([name, 0])]).collect();
     assert_eq!(pages(probe, json!({"route": "r", "limit": 3})), keys.chunks(3).collect::<Vec<_>>());
     assert_eq!(pages(probe, json!({"route": "r", "name": "a"})), [&keys[2..4]]);
-    assert_eq!(pages(probe, json!({"route": "r", "name": "a", "after": "AA=="})), [&keys[2..4]]);
-    assert!(pages(probe, json!({"route": "r", "name": "a", "after": "/w=="}))[0].is_empty());
+    assert_eq!(pages(probe, json!({"route": "r", "name": "a", "after": LOWEST})), [&keys[2..4]]);
+    assert!(pages(probe, json!({"route": "r", "name": "a", "after": HIGHEST}))[0].is_empty());
     keys.reverse();
     assert_eq!(pages(probe, json!({"route": "r", "limit": 5, "reverse": true})).concat(), keys);
     assert_eq!(
-        pages(probe, json!({"route": "r", "name": "a", "reverse": true, "after": "/w=="})),
+        pages(probe, json!({"route": "r", "name": "a", "reverse": true, "after": HIGHEST})),
         [&keys[8..10]]
     );
 
