@@ -1,5 +1,6 @@
 //! The TypeScript client: an npm package, tested in Node.js and in Chromium.
 
+pub(crate) mod recipes;
 mod sdk;
 mod services;
 
@@ -82,6 +83,7 @@ fn check(workspace: &Workspace) -> Result<()> {
     let source = build(workspace)?;
     workspace.run_if_changed("lint", &["."], || cargo::run(&mut npm(&source, &["run", "lint"])))?;
     sdk::check(workspace)?;
+    recipes::check(workspace)?;
     services::check(workspace)
 }
 

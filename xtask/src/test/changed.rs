@@ -12,7 +12,7 @@ const ALL_DATA_TESTS: &str =
     "test(=pages::every_page_with_commands_is_tested) | (package(=xtask) & test(/^(docs|package)::/))";
 /// The tests that start the server.
 const SERVER_TESTS: &str = "package(/^quorate-(benchmarks|client-conformance|compatibility|end-to-end|nacos-clients)$/) | \
-                        test(/^test::runners::(console|.*_client)$/) | (package(=xtask) & test(/^package::/))";
+                        test(/^test::runners::(console|recipes|.*_client)$/) | (package(=xtask) & test(/^package::/))";
 /// The tests of the client library `LANGUAGE`. `quorate-schema` is included because its tests compare the
 /// generated clients.
 const CLIENT_TESTS: &str = "test(=test::runners::LANGUAGE_client) | package(/^quorate-(client-conformance|schema)$/) | \

@@ -2,7 +2,7 @@
 
 use crate::{
     cargo::{self, cargo},
-    clients::{Libraries, Server},
+    clients::{Libraries, Server, typescript},
     console, paths,
     workspaces::{self, cargo_for},
 };
@@ -37,6 +37,11 @@ fn python_client() -> Result<()> {
 #[test]
 fn typescript_client() -> Result<()> {
     client("typescript")
+}
+
+#[test]
+fn recipes() -> Result<()> {
+    typescript::recipes::test(&server()?)
 }
 
 #[test]

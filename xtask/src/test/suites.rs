@@ -42,7 +42,12 @@ const fn second_tier(title: &'static str, tests: &'static [Tests], needs: &'stat
 
 const SUITES: &[Suite] = &[
     any_tier(
-        &[(CLIENTS, &[]), (COMPATIBILITY, &[]), (END_TO_END, &[]), (XTASK, &["client", "runners::console"])],
+        &[
+            (CLIENTS, &[]),
+            (COMPATIBILITY, &[]),
+            (END_TO_END, &[]),
+            (XTASK, &["client", "runners::console", "runners::recipes"]),
+        ],
         &[Server, Plugins("rust"), Files(&["tests/typed"])],
     ),
     any_tier(&[(NACOS, &[]), (XTASK, &["package::tests"])], &[Server]),
@@ -125,6 +130,11 @@ const SUITES: &[Suite] = &[
                 "benchmarks/tpcb",
             ]),
         ],
+    ),
+    second_tier(
+        "the manual's recipes",
+        &[(XTASK, &["runners::recipes"])],
+        &[Client("typescript"), Files(&["examples/recipes", "docs/plugins/recipes.md"])],
     ),
     second_tier(
         "plugins in C",

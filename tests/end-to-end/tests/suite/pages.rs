@@ -51,11 +51,12 @@ const SKIPPED_COMMANDS: [(&str, &str); 9] = [
     ("quorate plugin build", "`cargo xtask test` has built the same; `first_plugins` builds others"),
 ];
 /// Pages whose commands are not run here, each with the reason.
-const PAGES_TESTED_ELSEWHERE: [(&str, &str); 25] = [
+const PAGES_TESTED_ELSEWHERE: [(&str, &str); 26] = [
     ("docs/users.md", "`security::users` follows it"),
     ("docs/operate/sso.md", "`security::users` follows it"),
     ("docs/sagas.md", "`authoring::saga` follows it"),
     ("docs/plugins/simulate.md", "`authoring::simulate` follows it"),
+    ("docs/plugins/recipes.md", "the tests of `examples/recipes` follow it"),
     ("docs/sharding.md", "`ranges` follows it"),
     ("docs/plugins/calling.md", "`typed_commands` follows it"),
     ("docs/tutorial.md", "`tutorial.test.ts` of the TypeScript client follows it"),

@@ -1,0 +1,28 @@
+// A job that runs every day at the same local time.
+
+import moment from "moment-timezone";
+import { z } from "zod";
+import { machine } from "./quorate/index.ts";
+
+const ZONE = "Europe/Berlin";
+const HOUR = 9;
+// Unpacks the zone's rules during the build, instead of in a call.
+moment.tz.zone(ZONE);
+
+function nextRun(afterMs: number): Date {
+  const run = moment.tz(afterMs, ZONE).set({ hour: HOUR, minute: 0, second: 0, millisecond: 0 });
+  // A calendar day has 23 or 25 hours when the clocks change.
+  return (run.valueOf() > afterMs ? run : run.add(1, "day")).toDate();
+}
+
+export const daily = machine({ events: { opened: { day: z.string() } } })
+  .scheduled("open", {}, (ctx) => {
+    ctx.emit("opened", { day: moment.tz(ctx.timeMs, ZONE).format("YYYY-MM-DD") });
+    ctx.schedule("daily", nextRun(ctx.timeMs), "open");
+  })
+  .command("startDaily", { result: z.date() }, (ctx) => {
+    const first = nextRun(ctx.timeMs);
+    ctx.schedule("daily", first, "open");
+    return first;
+  })
+  .command("stopDaily", {}, (ctx) => ctx.cancel("daily"));
