@@ -1,4 +1,5 @@
 // Builds a JavaScript or TypeScript plugin into component.wasm in the working directory, which holds its world in wit/.
+// lines.json receives the table that maps the bundle's lines to the sources.
 //
 // Usage: node build.js PLUGIN_JSON
 //
@@ -93,6 +94,7 @@ async function build(plugin) {
   );
   if (error) throw new Error(translator(lines)(explain(error)));
   fs.writeFileSync("component.wasm", component);
+  fs.writeFileSync("lines.json", JSON.stringify(lines));
 }
 
 try {

@@ -579,8 +579,8 @@ errors! {
     /// The component exceeds the node's plugin size limit.
     PLUGIN_TOO_LARGE {
         code: INVALID_ARGUMENT,
-        cause: "debug information and symbol names account for most of the size of large components",
-        remedy: "build it with `quorate plugin build`, which strips debug information and names, or raise \
+        cause: "debug information accounts for most of the size of large components",
+        remedy: "build it with `quorate plugin build`, which strips debug information, or raise \
             `plugin_bytes_max` on all nodes",
     }
     /// The component was built against a different version of the WIT contract.

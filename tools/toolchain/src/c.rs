@@ -19,7 +19,7 @@ const TARGET: &str = "wasm32-wasi";
 /// The directories that contain source files, relative to the plugin's directory.
 const SOURCE_DIRECTORIES: [&str; 3] = ["", "src", "quorate"];
 /// The compiler flags for every plugin. The stack comes first in linear memory, so that a stack overflow
-/// traps.
+/// traps. Function names are kept for stack traces.
 const FLAGS: [&str; 9] = [
     "-mexec-model=reactor",
     "-std=gnu17",
@@ -27,7 +27,7 @@ const FLAGS: [&str; 9] = [
     "-Wall",
     "-Wextra",
     "-Wno-deprecated",
-    "-Wl,--strip-all",
+    "-Wl,--strip-debug",
     "-Wl,--stack-first",
     "-Wl,-z,stack-size=131072",
 ];

@@ -1,6 +1,7 @@
 //! Validates a core WebAssembly module, and converts it to a component.
 
 mod definitions;
+mod names;
 
 pub(crate) use definitions::{Definition, OptionalExport, find_definitions};
 
@@ -88,7 +89,7 @@ pub fn componentize(module: &[u8]) -> Result<Vec<u8>, ComponentError> {
     if !summary.has_type_section {
         return Err(encode_error("its component-type section is missing; was it stripped after the build?"));
     }
-    encode_component(ComponentEncoder::default(), module)
+    encode_component(ComponentEncoder::default(), &names::demangle(module).map_err(encode_error)?)
 }
 
 /// Converts a core module that was compiled for WASI 0.1, by a toolchain without component support, to a

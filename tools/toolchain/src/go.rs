@@ -154,8 +154,9 @@ pub(crate) fn build(
     progress(Progress::Compiling);
     let out = staged.path().join(".module.wasm");
     let mut command = go.plugin_command(staged.path(), cache);
+    // `-s` would also remove the function names, which stack traces need.
     command
-        .args(["build", "-buildmode=c-shared", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o"])
+        .args(["build", "-buildmode=c-shared", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o"])
         .arg(&out)
         .args(["-overlay", &overlay, "."]);
     compile(&mut command, plugin, &go.version, str::to_owned)?;

@@ -20,6 +20,7 @@ use builder::{Builder, Request};
 use node::{Node, TOOLCHAIN_FILES};
 use serde_json::json;
 use std::path::Path;
+use wasm_encoder::{ComponentSection as _, CustomSection};
 
 /// The Debian packages needed to build JavaScript plugins, in addition to those that npm installs.
 pub const DEBIAN_PACKAGES: [&str; 2] = ["nodejs", "npm"];
@@ -29,6 +30,9 @@ pub const DEBIAN_PACKAGES: [&str; 2] = ["nodejs", "npm"];
 const RANDOM_WIT: &str = "package wasi:random@0.2.0;\n\ninterface random {\n    get-random-bytes: func(len: u64) -> list<u8>;\n    \
     get-random-u64: func() -> u64;\n}\n";
 const RANDOM_IMPORT: &str = "    import wasi:random/random@0.2.0;\n";
+/// The custom section with the source line of each line of the bundle. Its name tells local runs which engine's frames
+/// they can read, so change it together with `host/machine/src/diagnostics/quickjs.rs` when QuickJS changes.
+const LINES_SECTION: &str = "quorate:quickjs-0.16-lines";
 /// Part of the cache key. Increment it when the build procedure changes, to invalidate cached components.
 const RECIPE_VERSION: &str = "javascript 2";
 
@@ -74,6 +78,8 @@ pub(crate) fn build(
         builder.finish().map_err(to_error)?;
         let mut component = read_component(&staged.path().join("component.wasm"))?;
         panics::strip_output_calls(&mut component).map_err(|error| to_error(error.to_string()))?;
+        let lines = read_component(&staged.path().join("lines.json"))?;
+        CustomSection { name: LINES_SECTION.into(), data: lines.into() }.append_to_component(&mut component);
         Ok(component)
     })?;
     Ok(BuildOutput { package: plugin.name.clone(), component, compiler })

@@ -90,10 +90,7 @@ pub(crate) fn build(
         cargo(&["build", "--release", "--lib", "--target", TARGET, "--quiet", "--message-format=json"]);
     let mut flags = base_flags(toolchain, &metadata, &target);
     flags.extend(own_flags);
-    command
-        .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"))
-        // Function names make up a third of a module, and are not used in a cluster.
-        .env("CARGO_PROFILE_RELEASE_STRIP", "symbols");
+    command.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f")).env_remove("CARGO_PROFILE_RELEASE_STRIP");
     if let Some(linker) = &toolchain.linker {
         command.env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_LINKER", linker);
     }
