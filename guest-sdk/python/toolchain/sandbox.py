@@ -36,6 +36,8 @@ def prepare() -> None:
     if "zoneinfo" in sys.modules:
         _embed_time_zones(sys.modules["zoneinfo"])
     _import_lazy_modules()
+    if "threading" in sys.modules:
+        _explain_waits(sys.modules["threading"])
     sys.excepthook = _trap
     # Otherwise, a call could spend its fuel on a collection that traverses everything imported so far.
     gc.collect()
@@ -66,6 +68,18 @@ def _embed_time_zones(zoneinfo: Any) -> None:
         for name, value in list(getattr(module, "__dict__", {}).items()):
             if value is original:
                 setattr(module, name, lambda: set(zones))
+
+
+def _explain_waits(threading: Any) -> None:
+    """Events, queues, semaphores and futures all wait on a condition, where the C library traps without a message."""
+    original = threading.Condition.wait
+
+    def wait(self: object, timeout: float | None = None) -> object:
+        if timeout is None:
+            raise RuntimeError("this would wait forever, as a plugin has one thread; use a scheduled call or a timer")
+        return original(self, timeout)
+
+    threading.Condition.wait = wait
 
 
 def _import_lazy_modules() -> None:
