@@ -32,7 +32,7 @@ pub use scratch::Scratch;
 pub(crate) use timeline::read_timeline;
 pub use verify::{ReplayVerification, verify_history};
 
-use quorate_machine::{CodeCacheConfig, Engine};
+use quorate_machine::{CodeCacheConfig, Diagnostics, Engine};
 use std::path::PathBuf;
 
 /// The local resources that a replay uses.
@@ -42,6 +42,8 @@ pub struct ReplayOptions {
     pub scratch: Option<PathBuf>,
     /// Keeps compiled plugins between replays. An unusable cache is skipped.
     pub code_cache: Option<CodeCacheConfig>,
+    /// Explains traps, and can profile the replay. An existing engine ignores it.
+    pub diagnostics: Option<Diagnostics>,
     /// An existing engine, with its own cache and limits. By default, each replay starts its own engine.
     pub engine: Option<Engine>,
 }

@@ -33,7 +33,8 @@ impl Compiler {
         if let Some(engine) = options.engine.clone() {
             return Ok(Self { engine, cache: Mutex::default() });
         }
-        let config = EngineConfig { instances_max: INSTANCES_MAX, ..EngineConfig::default() };
+        let diagnostics = options.diagnostics.clone();
+        let config = EngineConfig { instances_max: INSTANCES_MAX, diagnostics, ..EngineConfig::default() };
         let engine = Engine::new(&EngineConfig { code_cache: options.code_cache.clone(), ..config.clone() })
             .or_else(|_| Engine::new(&config))
             .map_err(|error| BackupError::new(errors::REPLAY_FAILED, error.to_string()))?;

@@ -134,6 +134,7 @@ async fn verification_and_restore_fail_if_replay_diverges_from_archived_digests_
     let options = ReplayOptions {
         scratch: Some(scratch.path().to_owned()),
         code_cache: Some(code_cache),
+        diagnostics: None,
         engine: None,
     };
     let silent = Progress::default();

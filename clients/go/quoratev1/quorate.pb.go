@@ -354,7 +354,7 @@ type Outcome struct {
 	//	*Outcome_Rejection
 	//	*Outcome_Trapped
 	Result isOutcome_Result `protobuf_oneof:"result"`
-	// The fuel consumed. A trap is charged the whole budget.
+	// The fuel consumed, for a trap until it trapped.
 	Fuel          uint64 `protobuf:"varint,4,opt,name=fuel,proto3" json:"fuel,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -116,7 +116,7 @@ fn start(call: &Call, request: &mut v1::ForkGroupRequest) -> Result<(), ApiError
     // The fork gets its own Tokio runtime, so that its hashing and file access stay on a background thread.
     call.api.node.imports.spawn_fork(move |engine| {
         let scratch = Some(api.node.config.current().data_directory.clone());
-        let replay = ReplayOptions { scratch, engine: Some(engine), code_cache: None };
+        let replay = ReplayOptions { scratch, engine: Some(engine), code_cache: None, diagnostics: None };
         let copy = copy(
             &api,
             token.as_deref(),

@@ -12,7 +12,8 @@ use wasmtime::{Engine, Result, component::Component};
 /// within a release.
 pub(crate) const INSTRUMENTATION_REVISION: u32 = 1;
 
-/// Compiles a component for `engine`, which must have been created with `config`.
+/// Compiles a component for `engine`, which must have been created with `config`. If `rewind_digest` holds the
+/// plugin's digest, the code has accessors if that is possible.
 ///
 /// An engine permanently retains, for each thread, the memory that its compiler needed for the largest
 /// function. The work is therefore done by a temporary engine without an instance pool.
@@ -23,18 +24,18 @@ pub(crate) fn compile(
     function_cache: Option<&Arc<FunctionCache>>,
     version: ExecutionVersion,
     bytes: &[u8],
-    checked: &CheckedPlugin,
+    rewind_digest: Option<PluginDigest>,
 ) -> Result<Component> {
     let build = |rewind_digest| {
         let code = precompile(config, function_cache, version, bytes, rewind_digest)?;
         // SAFETY: wasmtime has just produced these bytes.
         unsafe { Component::deserialize(engine, code) }
     };
-    let component = if may_rewind(checked, version) {
+    let component = if let Some(plugin) = rewind_digest {
         // If compiling with the accessor functions for resetting instances fails, compile without them. This
         // also covers a component that they push over an engine limit.
-        build(Some(checked.digest)).or_else(|reason| {
-            tracing::debug!(plugin = %checked.digest, %reason, "cannot rewind a plugin's instances");
+        build(rewind_digest).or_else(|reason| {
+            tracing::debug!(%plugin, %reason, "cannot rewind a plugin's instances");
             build(None)
         })
     } else {
@@ -50,10 +51,12 @@ pub(crate) fn compile(
 /// Whether the plugin's instances can be rewound (reset to their initial state for reuse). Memory machines
 /// are excluded because their instances are long-lived, and execution version 1 because it runs components
 /// without instrumentation.
-fn may_rewind(checked: &CheckedPlugin, version: ExecutionVersion) -> bool {
-    checked.kind == MachineKind::Store
-        && ExecutionRules::for_version(version).counts_depth
-        && version <= checked.newest_execution
+pub(crate) fn may_rewind(checked: &CheckedPlugin, version: ExecutionVersion) -> bool {
+    checked.kind == MachineKind::Store && allows_accessors(checked, version)
+}
+
+pub(crate) fn allows_accessors(checked: &CheckedPlugin, version: ExecutionVersion) -> bool {
+    ExecutionRules::for_version(version).counts_depth && version <= checked.newest_execution
 }
 
 /// Fills an empty cache of compiled functions in the background, from a plugin whose code was loaded from

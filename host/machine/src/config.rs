@@ -1,6 +1,6 @@
 //! Defines the engine's configuration.
 
-use crate::{check::PluginLimits, code_cache::CodeCacheConfig};
+use crate::{Diagnostics, check::PluginLimits, code_cache::CodeCacheConfig};
 use quorate_replica::ports::TABLE_ELEMENTS_MAX;
 use std::time::Duration;
 
@@ -50,6 +50,8 @@ pub struct EngineConfig {
     /// an earlier one. `None` disables this cache. All tenants share it, and could detect each other's code
     /// by timing.
     pub function_cache_bytes_max: Option<usize>,
+    /// For local runs: explains traps, and can profile fuel.
+    pub diagnostics: Option<Diagnostics>,
     /// Whether a plugin is compiled on several threads.
     pub parallel_compilation: bool,
     /// The watchdog timeout for a command, in engine ticks. A timeout is a host fault: a command runs out of
@@ -82,6 +84,7 @@ impl Default for EngineConfig {
             verify_rewinds: false,
             code_cache: None,
             function_cache_bytes_max: None,
+            diagnostics: None,
             parallel_compilation: true,
             apply_ticks_max: 600,
             query_ticks_max: 100,

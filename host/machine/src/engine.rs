@@ -5,6 +5,7 @@ use crate::{
     PluginRefusal, WASMTIME_VERSION, check,
     code_cache::CodeCache,
     compiler,
+    diagnostics::Inspector,
     function_cache::FunctionCache,
     imports,
     instance_pool::{InstancePool, InstanceStats},
@@ -226,8 +227,11 @@ impl Engine {
         let does_not_compile = |error: wasmtime::Error| PluginRefusal::DoesNotCompile {
             reason: sanitize(&format!("{error:#}")),
         };
+        let diagnostics = self.inner.config.diagnostics.clone();
+        let inspector = diagnostics.map(|diagnostics| Inspector::new(diagnostics, checked.digest, bytes));
+        let needs_accessors = inspector.as_ref().is_some_and(Inspector::needs_accessors);
         let (component, origin) =
-            self.load_or_compile(bytes, &checked, execution).map_err(does_not_compile)?;
+            self.load_or_compile(bytes, &checked, execution, needs_accessors).map_err(does_not_compile)?;
         let mut linker = self.inner.slots.get(checked.kind, execution).linker.clone();
         imports::wasi::add_to_linker(&mut linker, &component, checked.wasi.iter())
             .map_err(does_not_compile)?;
@@ -237,7 +241,8 @@ impl Engine {
         })?;
         let (config, instance_pool) = (self.inner.config.clone(), self.inner.instance_pool.clone());
         let (state_version, memory) = (OnceLock::new(), self.memory.clone());
-        let rewinder = self.inner.page_map.clone().and_then(|page_map| {
+        let page_map = self.inner.page_map.clone().filter(|_| compiler::may_rewind(&checked, execution));
+        let rewinder = page_map.and_then(|page_map| {
             Some(Rewinder::new(Accessors::resolve(&component, checked.digest)?, page_map))
         });
         let inner = PluginInner {
@@ -251,6 +256,7 @@ impl Engine {
             memory,
             state_version,
             rewinder,
+            inspector: inspector.map(|inspector| Arc::new(inspector.with_accessors_of(&component))),
         };
         let plugin = CompiledPlugin::new(inner);
         plugin.try_start()?;
@@ -270,10 +276,17 @@ impl Engine {
         bytes: &[u8],
         checked: &CheckedPlugin,
         execution: ExecutionVersion,
+        needs_accessors: bool,
     ) -> wasmtime::Result<(Component, CodeOrigin)> {
         let EngineInner { slots, config, code_cache, function_cache, .. } = self.inner.as_ref();
         let engine = &slots.get(checked.kind, execution).engine;
-        let code = CodeId { plugin: checked.digest, execution };
+        let mut code = CodeId { plugin: checked.digest, execution };
+        let mut rewind_digest = compiler::may_rewind(checked, execution).then_some(checked.digest);
+        if needs_accessors && rewind_digest.is_none() && compiler::allows_accessors(checked, execution) {
+            // A node compiles a memory machine without accessors, and may share the cache.
+            (rewind_digest, code.plugin) =
+                (Some(checked.digest), PluginDigest::of(checked.digest.as_bytes()));
+        }
         let cached = || code_cache.as_ref()?.load(engine, code);
         if let Some(component) = cached() {
             if let Some(functions) = function_cache {
@@ -287,7 +300,7 @@ impl Engine {
             return Ok((component, CodeOrigin::Cached));
         }
         let component =
-            compiler::compile(engine, config, function_cache.as_ref(), execution, bytes, checked)?;
+            compiler::compile(engine, config, function_cache.as_ref(), execution, bytes, rewind_digest)?;
         if let Some(cache) = code_cache {
             cache.store(code, &component);
         }

@@ -6,12 +6,14 @@
 //! This crate does not decide which instance runs a call, or what a trap means for a group: `replica` does.
 //! No code that a plugin can reach reads a clock, a file or the network.
 
+mod advice;
 mod byte_arena;
 mod check;
 mod code_cache;
 mod compiler;
 mod config;
 mod depth;
+mod diagnostics;
 mod engine;
 mod execution;
 mod fingerprint;
@@ -41,6 +43,7 @@ mod tests;
 pub use check::{CheckedPlugin, PluginLimits, newest_execution_version, requests_timer_retries};
 pub use code_cache::CodeCacheConfig;
 pub use config::EngineConfig;
+pub use diagnostics::{Diagnostics, Frame, Labels, Profile, TableUse};
 pub use engine::{Engine, EngineError};
 pub use fingerprint::{EngineFingerprint, WASMTIME_VERSION};
 #[cfg(any(test, fuzzing))]

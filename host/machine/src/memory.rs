@@ -50,6 +50,8 @@ const TYPE_LIMIT_MESSAGE: &str = "memory growth exceeds memory type's limits";
 pub(crate) struct MemoryLimiter {
     memory_bytes_max: u64,
     memory_bytes: u64,
+    /// The number of the instance's memories that are not empty.
+    memories: u32,
     /// The total linear memory of the tenant's instances, including this one.
     tenant_bytes: Arc<AtomicU64>,
     /// Whether the instance is idle, so that its memory is excluded from the counters.
@@ -68,6 +70,7 @@ impl MemoryLimiter {
         Self {
             memory_bytes_max: limits.memory_bytes_max,
             memory_bytes: 0,
+            memories: 0,
             tenant_bytes,
             is_suspended: false,
             table_elements_max: limits.table_elements_max,
@@ -80,6 +83,11 @@ impl MemoryLimiter {
     /// The total size of the instance's linear memories.
     pub(crate) fn bytes(&self) -> u64 {
         self.memory_bytes
+    }
+
+    /// The size of the instance's only memory that is not empty, or `None` if it has several.
+    pub(crate) fn sole_memory_bytes(&self) -> Option<usize> {
+        usize::try_from(self.memory_bytes).ok().filter(|_| self.memories == 1)
     }
 
     /// The total size of the instance's tables.
@@ -155,6 +163,7 @@ impl ResourceLimiter for MemoryLimiter {
                     counter.fetch_add(total - self.memory_bytes, Ordering::Relaxed);
                 }
                 self.memory_bytes = total;
+                self.memories += u32::from(current == 0 && desired > 0);
             }
             None => self.growth_denied = true,
         }

@@ -51,10 +51,11 @@ pub(crate) enum WatchdogAction {
 }
 
 /// Classifies an error as a trap, which the plugin caused, or as a host fault.
-// Takes the error by value because it is consumed here.
-#[allow(clippy::needless_pass_by_value)]
+///
+/// Never reword a message here or in a host function, because a failed upgrade or resharding stores it in the replicated
+/// state. Add to it in [`crate::advice`].
 pub(crate) fn classify(
-    error: Error,
+    error: &Error,
     state: &mut HostState,
     watchdog: WatchdogAction,
 ) -> Result<Trap, HostFault> {
@@ -71,7 +72,7 @@ pub(crate) fn classify(
         Some(wasmtime::Trap::OutOfFuel) => {
             trap(TrapKind::OutOfFuel, "the call exceeded the group's fuel limit".into())
         }
-        Some(wasmtime::Trap::UnreachableCodeReached) if depth::is_exceeded(&error) => {
+        Some(wasmtime::Trap::UnreachableCodeReached) if depth::is_exceeded(error) => {
             trap(TrapKind::StackOverflow, "the call exceeded the maximum call depth".into())
         }
         // Where call depth is limited by a counter, only artificially large stack frames can overflow the
@@ -101,6 +102,7 @@ pub(crate) fn classify(
             let cause = error.root_cause().to_string();
             if cause.starts_with(COPY_LIMIT_MESSAGE) {
                 let max = state.limits.host_call_bytes_max;
+                state.exceeded_limit = Some("host_call_bytes_max");
                 return trap(
                     TrapKind::LimitExceeded,
                     format!(

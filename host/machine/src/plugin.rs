@@ -3,6 +3,7 @@
 use crate::{
     CheckedPlugin, EngineConfig, PluginRefusal,
     check::{ANSWERS, LIFECYCLE, MACHINE, RESHARDING, SNAPSHOT, TIMERS, UPGRADE, check_upgrade_timer},
+    diagnostics::Inspector,
     instance::{Purpose, TrappedOnStart, WasmInstance},
     instance_pool::InstancePool,
     memory::MemoryByTenant,
@@ -48,6 +49,8 @@ pub(crate) struct PluginInner {
     pub(crate) memory: MemoryByTenant,
     /// Resets the plugin's instances for reuse. `None` if they are never reused.
     pub(crate) rewinder: Option<Rewinder>,
+    /// `None` unless the engine has diagnostics.
+    pub(crate) inspector: Option<Arc<Inspector>>,
 }
 
 /// The indexes of the plugin's exported functions, resolved once so that calls need no lookup by name.

@@ -1,12 +1,12 @@
 //! Builds the wasmtime configuration.
 
 use crate::{
-    EngineConfig, WASMTIME_VERSION,
+    EngineConfig, WASMTIME_VERSION, advice,
     check::FEATURES,
+    diagnostics,
     execution::{ExecutionRules, operator_costs},
 };
 use quorate_types::ExecutionVersion;
-use std::num::NonZeroUsize;
 use wasmparser::WasmFeatures;
 use wasmtime::{Config, Enabled, ModuleVersionStrategy, PoolingAllocationConfig, Result};
 
@@ -60,8 +60,11 @@ pub(crate) fn config(config: &EngineConfig, version: ExecutionVersion) -> Result
         .memory_may_move(false)
         .parallel_compilation(config.parallel_compilation)
         .native_unwind_info(false)
-        // One frame is enough to distinguish an exceeded call depth from other traps.
-        .wasm_backtrace_max_frames(rules.counts_depth.then_some(NonZeroUsize::MIN));
+        .wasm_backtrace_max_frames(match config.diagnostics {
+            Some(_) => Some(diagnostics::FRAMES_MAX),
+            // The innermost frame distinguishes an exceeded call depth from other traps.
+            None => rules.counts_depth.then_some(advice::RECURSING_FRAMES_MIN),
+        });
     Ok(settings)
 }
 

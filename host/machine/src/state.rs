@@ -1,6 +1,9 @@
 //! Holds the host-side state of an instance and of its current call.
 
-use crate::{byte_arena::ByteArena, memory::MemoryLimiter, random::RandomStream, stdio::StdioBuffer};
+use crate::{
+    byte_arena::ByteArena, diagnostics::CallTrace, memory::MemoryLimiter, random::RandomStream,
+    stdio::StdioBuffer,
+};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -53,7 +56,7 @@ pub(crate) enum MigrationSource {
 }
 
 impl Phase {
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Start => "instance initialization",
             Self::Apply => "apply",
@@ -109,6 +112,12 @@ pub(crate) struct HostState {
     /// The number of bytes that the current call has written to `sink`.
     pub(crate) snapshot_bytes: u64,
     pub(crate) source: Option<Box<dyn Read + Send>>,
+    /// The name of the group's limit that has aborted the current call.
+    pub(crate) exceeded_limit: Option<&'static str>,
+    /// How often the current call has read a clock.
+    pub(crate) clock_reads: u64,
+    /// `None` unless the engine has diagnostics.
+    pub(crate) trace: Option<Box<CallTrace>>,
     /// Set if a host function aborted the current call.
     abort_reason: Option<AbortReason>,
 }
@@ -156,6 +165,9 @@ impl HostState {
             sink: None,
             snapshot_bytes: 0,
             source: None,
+            exceeded_limit: None,
+            clock_reads: 0,
+            trace: None,
             abort_reason: None,
         }
     }
@@ -204,6 +216,8 @@ impl HostState {
         self.messages.clear();
         self.proposals.clear();
         self.snapshot_bytes = 0;
+        self.exceeded_limit = None;
+        self.clock_reads = 0;
         self.abort_reason = None;
         self.memory.growth_denied = false;
     }
@@ -236,6 +250,12 @@ impl HostState {
         error
     }
 
+    /// Aborts the call with a trap because it has exceeded the group's limit of this name.
+    pub(crate) fn exceed(&mut self, limit: &'static str, message: String) -> Error {
+        self.exceeded_limit = Some(limit);
+        self.trap(TrapKind::LimitExceeded, message)
+    }
+
     /// Aborts the call with a trap because `function` is not allowed in the current phase. `detail` completes
     /// the message.
     pub(crate) fn not_allowed(&mut self, function: &str, detail: &str) -> Error {
@@ -250,11 +270,19 @@ impl HostState {
         error
     }
 
-    /// Aborts the call with a trap if the size `found` exceeds the group's limit `max`.
-    pub(crate) fn check_size(&mut self, subject: &str, found: u64, max: u64) -> wasmtime::Result<()> {
+    /// Aborts the call with a trap if the size `found` exceeds `max`. `limit` names the group's limit, unless `max`
+    /// is fixed.
+    pub(crate) fn check_size(
+        &mut self,
+        subject: &str,
+        found: u64,
+        max: u64,
+        limit: Option<&'static str>,
+    ) -> wasmtime::Result<()> {
         if found <= max {
             return Ok(());
         }
+        self.exceeded_limit = limit;
         let message = format!("{subject} is {found} bytes, but the group's limit is {max}");
         Err(self.trap(TrapKind::LimitExceeded, message))
     }

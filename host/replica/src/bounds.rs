@@ -3,6 +3,7 @@
 
 use crate::ports::{
     Call, Callback, GroupLimits, LogLine, Outcome, PendingTimers, SentMessage, TimerChanges, Trap, TrapKind,
+    limit_remedy,
 };
 use bytes::Bytes;
 
@@ -12,8 +13,10 @@ pub(crate) fn oversized_trap(command: &Bytes, limits: &GroupLimits, budget: u64)
     let bytes = length(command.len());
     let max = limits.command_bytes_max;
     (bytes > max).then(|| {
-        let outcome = limit_exceeded(format!("the command is {bytes} bytes, but the group's limit is {max}"));
-        Call { fuel: budget, ..Call::from_outcome(outcome) }
+        let remedy = limit_remedy("command_bytes_max");
+        let outcome =
+            limit_exceeded(format!("the command is {bytes} bytes, but the group's limit is {max}{remedy}"));
+        Call { fuel: budget, fuel_before_trap: Some(0), ..Call::from_outcome(outcome) }
     })
 }
 
@@ -24,6 +27,7 @@ pub(crate) fn enforce(mut call: Call, limits: &GroupLimits, budget: u64) -> Call
         call.outcome = limit_exceeded(message);
     }
     if matches!(call.outcome, Outcome::Trapped(_)) {
+        call.fuel_before_trap = Some(call.fuel_used());
         call.fuel = budget;
     }
     if !matches!(call.outcome, Outcome::Reply(_)) {

@@ -27,8 +27,10 @@ pub struct QueryResult {
     pub applied: u64,
     /// The plugin's reply, rejection or trap.
     pub outcome: Outcome,
-    /// The fuel consumed. A trap is charged the whole budget.
+    /// The fuel consumed.
     pub fuel: u64,
+    /// The query, if it trapped.
+    pub trapped_request: Option<Bytes>,
 }
 
 /// A request to create a group.

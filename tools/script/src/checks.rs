@@ -71,7 +71,10 @@ pub(crate) fn describe_outcome(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Reply(bytes) => format!("the reply {}", DisplayBytes(bytes)),
         Outcome::Rejection(bytes) => format!("the rejection {}", DisplayBytes(bytes)),
-        Outcome::Trapped(trap) => format!("a trap ({trap})"),
+        Outcome::Trapped(trap) => match trap.to_string().split_once('\n') {
+            Some((cause, stack)) => format!("a trap ({cause})\n{stack}"),
+            None => format!("a trap ({trap})"),
+        },
         Outcome::Frozen => "no reply (the group is frozen)".to_owned(),
         Outcome::Message(receipt) => format!("no reply ({receipt:?})"),
         Outcome::Retention(result) => format!("no reply ({result:?})"),

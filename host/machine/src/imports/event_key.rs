@@ -23,7 +23,7 @@ fn set(mut context: StoreContextMut<'_, HostState>, key: &WasmList<u8>) -> Resul
         return Err(context.data_mut().not_allowed("event-key.set", "only in apply"));
     }
     fuel::charge(&mut context, fuel::CALL + fuel::bytes(key.len()))?;
-    context.data_mut().check_size("a routing key", length(key.len()), length(ROUTING_KEY_BYTES_MAX))?;
+    context.data_mut().check_size("a routing key", length(key.len()), length(ROUTING_KEY_BYTES_MAX), None)?;
     context.data_mut().event_key = Some(copy_to_arena(&context, key));
     Ok(())
 }

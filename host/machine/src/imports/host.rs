@@ -7,7 +7,7 @@ use crate::{
     state::{HostState, Phase},
     text,
 };
-use quorate_replica::ports::{Event, GroupLimits, LogLevel, LogLine, TrapKind};
+use quorate_replica::ports::{Event, GroupLimits, LogLevel, LogLine};
 use std::sync::Arc;
 use wasmtime::{
     Result, StoreContextMut,
@@ -102,11 +102,11 @@ fn emit(mut context: Context<'_>, topic: &WasmStr, payload: &WasmList<u8>) -> Re
     let bytes = topic.len().saturating_add(payload.len());
     fuel::charge(&mut context, fuel::CALL + fuel::EFFECT + fuel::bytes(bytes))?;
     let GroupLimits { event_bytes_max, events_per_command_max, .. } = *context.data().limits;
-    context.data_mut().check_size("an event", length(bytes), event_bytes_max)?;
+    context.data_mut().check_size("an event", length(bytes), event_bytes_max, Some("event_bytes_max"))?;
     if length(context.data().events.len()) >= events_per_command_max {
         let message =
             format!("the command emitted more events than the group's limit of {events_per_command_max}");
-        return Err(context.data_mut().trap(TrapKind::LimitExceeded, message));
+        return Err(context.data_mut().exceed("events_per_command_max", message));
     }
     let payload = copy_to_arena(&context, payload);
     let state = context.data_mut();
@@ -138,13 +138,14 @@ fn propose(mut context: Context<'_>, command: &WasmList<u8>) -> Result<()> {
     }
     fuel::charge(&mut context, fuel::CALL + fuel::EFFECT + fuel::bytes(command.len()))?;
     let limits = context.data().limits.clone();
-    context.data_mut().check_size("a proposed command", length(command.len()), limits.command_bytes_max)?;
+    let (bytes, max) = (length(command.len()), limits.command_bytes_max);
+    context.data_mut().check_size("a proposed command", bytes, max, Some("command_bytes_max"))?;
     if length(context.data().proposals.len()) >= limits.proposals_per_callback_max {
         let message = format!(
             "the callback proposed more commands than the group's limit of {}",
             limits.proposals_per_callback_max
         );
-        return Err(context.data_mut().trap(TrapKind::LimitExceeded, message));
+        return Err(context.data_mut().exceed("proposals_per_callback_max", message));
     }
     let command = copy_bytes(&context, command);
     context.data_mut().proposals.push(command);
@@ -162,7 +163,7 @@ fn change_timer(mut context: Context<'_>, function: &str, id: u64, at_ms: Option
     let (changed, max) = (length(context.data().timers.len()), context.data().limits.timers_max);
     if changed > max {
         let message = format!("the command set or canceled more timers than the group's limit of {max}");
-        return Err(context.data_mut().trap(TrapKind::LimitExceeded, message));
+        return Err(context.data_mut().exceed("timers_max", message));
     }
     Ok(())
 }

@@ -30,12 +30,17 @@ fn write(mut context: Context<'_>, chunk: &WasmList<u8>) -> Result<()> {
     if !matches!(state.phase, Phase::Save | Phase::Release) {
         return Err(state.not_allowed("snapshot-stream.write", "only in save"));
     }
-    state.check_size("a snapshot chunk", length(chunk.len()), u64::from(CHUNK_BYTES_MAX))?;
+    state.check_size("a snapshot chunk", length(chunk.len()), u64::from(CHUNK_BYTES_MAX), None)?;
     state.snapshot_bytes = state.snapshot_bytes.saturating_add(length(chunk.len()));
     // The snapshot size limit applies only to `save`. When `release` writes state that moves to another
     // range, the replica limits its size instead.
     if state.phase == Phase::Save {
-        state.check_size("a snapshot", state.snapshot_bytes, state.limits.snapshot_bytes_max)?;
+        state.check_size(
+            "a snapshot",
+            state.snapshot_bytes,
+            state.limits.snapshot_bytes_max,
+            Some("snapshot_bytes_max"),
+        )?;
     }
     fuel::charge(&mut context, fuel::CALL + fuel::bytes(chunk.len()))?;
     let Some(mut sink) = context.data_mut().sink.take() else {

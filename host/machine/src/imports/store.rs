@@ -56,6 +56,10 @@ pub(super) fn read(context: &mut Context<'_>, function: &str, key: &GuestBytes) 
     let value = store.get(key.as_le_slice(&*context));
     context.data_mut().store = Some(store);
     let value = value.map_err(|error| abort_call(context, error))?;
+    if let Some(mut trace) = context.data_mut().trace.take() {
+        trace.record_read(key.as_le_slice(&*context), value.as_deref().unwrap_or_default());
+        context.data_mut().trace = Some(trace);
+    }
     if let Some(value) = &value {
         fuel::charge(context, fuel::bytes(value.len()))?;
     }
@@ -66,20 +70,29 @@ pub(super) fn charge_write(context: &mut Context<'_>, bytes: usize) -> Result<()
     fuel::charge(context, fuel::CALL + fuel::STORE_WRITE + fuel::bytes(bytes))
 }
 
+pub(super) fn trace_write(context: &mut Context<'_>, key: &[u8], value_bytes: usize) {
+    if let Some(trace) = &mut context.data_mut().trace {
+        trace.record_write(key, value_bytes);
+    }
+}
+
 fn put(mut context: Context<'_>, key: &GuestBytes, value: &GuestBytes) -> Result<()> {
     charge_write(&mut context, key.len().saturating_add(value.len()))?;
     let (key, value) = (copy_to_arena(&context, key), copy_to_arena(&context, value));
+    trace_write(&mut context, &key, value.len());
     write(context, "store.put", |store| store.put(key, value))
 }
 
 fn delete(mut context: Context<'_>, key: &GuestBytes) -> Result<()> {
     charge_write(&mut context, key.len())?;
     let key = copy_to_arena(&context, key);
+    trace_write(&mut context, &key, 0);
     write(context, "store.delete", |store| store.delete(key))
 }
 
 fn delete_range(mut context: Context<'_>, start: &GuestBytes, end: Option<&GuestBytes>) -> Result<()> {
     let range = read_range(&mut context, fuel::STORE_WRITE, start, end)?;
+    trace_write(&mut context, &range.start, 0);
     write(context, "store.delete-range", |store| store.delete_range(range))
 }
 
@@ -93,7 +106,7 @@ fn scan(
     let keys = read_range(&mut context, fuel::STORE_READ, start, end)?;
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     let range = ScanRange { keys, limit, bytes_max: SCAN_BYTES_MAX, reverse };
-    let pairs = read_pairs(&mut context, "store.scan", |store| store.scan(&range))?;
+    let pairs = read_pairs(&mut context, "store.scan", &range, Overlay::scan)?;
     let pairs = pairs.into_iter().map(|(key, value)| Pair { key: key.into(), value: value.into() });
     Ok((pairs.collect(),))
 }
@@ -102,10 +115,14 @@ fn scan(
 pub(super) fn read_pairs(
     context: &mut Context<'_>,
     function: &str,
-    scan: impl FnOnce(&Overlay) -> Result<Vec<(Bytes, Bytes)>, StoreError>,
+    range: &ScanRange,
+    scan: impl FnOnce(&Overlay, &ScanRange) -> Result<Vec<(Bytes, Bytes)>, StoreError>,
 ) -> Result<Vec<(Bytes, Bytes)>> {
     let Some(store) = context.data().store.as_ref() else { return Err(store_unavailable(context, function)) };
-    let pairs = scan(store).map_err(|error| abort_call(context, error))?;
+    let pairs = scan(store, range).map_err(|error| abort_call(context, error))?;
+    if let Some(trace) = &mut context.data_mut().trace {
+        trace.record_scan(&range.keys.start, &pairs);
+    }
     let cost = pairs.iter().map(|(key, value)| fuel::STORE_PAIR + fuel::bytes(key.len() + value.len())).sum();
     fuel::charge(context, cost)?;
     Ok(pairs)
@@ -147,8 +164,7 @@ fn store_unavailable(context: &mut Context<'_>, function: &str) -> wasmtime::Err
 fn abort_call(context: &mut Context<'_>, error: StoreError) -> wasmtime::Error {
     match error {
         StoreError::Host(fault) => context.data_mut().fault(fault),
-        limit @ (StoreError::Limit { .. } | StoreError::ReservedKey) => {
-            context.data_mut().trap(TrapKind::LimitExceeded, limit.to_string())
-        }
+        StoreError::Limit { limit, .. } => context.data_mut().exceed(limit, error.to_string()),
+        StoreError::ReservedKey => context.data_mut().trap(TrapKind::LimitExceeded, error.to_string()),
     }
 }

@@ -1,11 +1,11 @@
 //! Calls a plugin's handlers for timers and for the outcomes of messages.
 
-use super::{CallOptions, WasmInstance};
+use super::{CallOptions, Subject, WasmInstance};
 use crate::state::Phase;
 use bytes::Bytes;
 use quorate_replica::{
     MessageAnswer, OutcomeKind, Overlay,
-    ports::{Call, HostFault, Outcome, Trap, TrapKind},
+    ports::{Call, HostFault, Outcome},
 };
 use quorate_types::Position;
 use wasmtime::component::{ComponentExportIndex, ComponentNamedList, ComponentType, Lower};
@@ -56,7 +56,7 @@ impl WasmInstance {
         let function = self.plugin.exports.fired;
         let function = function
             .ok_or_else(|| HostFault::from_message("a timer fired for a plugin that has no timers"))?;
-        let options = self.apply_options(position);
+        let options = self.apply_options(Subject::Timer(id), position);
         let parameters = (position.index, position.ordinal, position.time_ms, id);
         self.call_handler(&function, parameters, &options, store)
     }
@@ -71,7 +71,7 @@ impl WasmInstance {
         let function = self.plugin.exports.answered;
         let function = function
             .ok_or_else(|| HostFault::from_message("an answer arrived for a plugin without `answers`"))?;
-        let options = CallOptions { phase: Phase::Answer, ..self.apply_options(position) };
+        let options = CallOptions { phase: Phase::Answer, ..self.apply_options(Subject::Other, position) };
         let Position { index, ordinal, time_ms } = position;
         let outcome = WitOutcome::from(answer.kind());
         let parameters =
@@ -83,7 +83,7 @@ impl WasmInstance {
         &mut self,
         function: &ComponentExportIndex,
         parameters: impl ComponentNamedList + Lower,
-        options: &CallOptions,
+        options: &CallOptions<'_>,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
         self.sandbox.store.data_mut().store = Some(store);
@@ -91,10 +91,7 @@ impl WasmInstance {
         let max = self.sandbox.store.data().limits.reply_bytes_max;
         let (outcome, fuel) = match result {
             Ok(((Err(response),), _)) if u64::try_from(response.len()).unwrap_or(u64::MAX) > max => {
-                self.sandbox.is_poisoned = true;
-                let message =
-                    format!("the rejection is {} bytes, but the group's limit is {max}", response.len());
-                (Outcome::Trapped(Trap { kind: TrapKind::LimitExceeded, message }), options.fuel)
+                (self.oversized("the rejection", response.len(), options), options.fuel)
             }
             Ok(((Ok(()),), fuel)) => (Outcome::Reply(Bytes::new()), fuel),
             Ok(((Err(rejection),), fuel)) => (Outcome::Rejection(rejection.into()), fuel),

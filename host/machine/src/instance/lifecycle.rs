@@ -1,6 +1,6 @@
 //! Calls a plugin's `quorate:machine/lifecycle` callbacks.
 
-use super::{CallOptions, WasmInstance};
+use super::{CallOptions, Subject, WasmInstance};
 use crate::{outcome::WatchdogAction, state::Phase};
 use quorate_replica::ports::{Callback, HostFault, LifecycleEvent, StoreView, Trap};
 use quorate_types::{MemberRole, Position};
@@ -41,6 +41,7 @@ impl WasmInstance {
             LifecycleEvent::LeaderStart { .. } | LifecycleEvent::ConfigurationCommitted { .. }
         );
         let options = CallOptions {
+            subject: Subject::Other,
             phase: Phase::Lifecycle { may_propose },
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_callback,
@@ -73,6 +74,6 @@ impl WasmInstance {
             LifecycleEvent::Error { message } => self.call(&exports.error, (message.as_str(),), &options),
             LifecycleEvent::Shutdown => self.call(&exports.shutdown, (), &options),
         };
-        Ok(result?.map(|((), _)| ()))
+        Ok(result?.map(|((), _)| ()).map_err(|trap| self.explain(trap, &[])))
     }
 }

@@ -9,6 +9,8 @@ mod trapped_on_start;
 mod upgrade;
 
 use crate::{
+    advice,
+    diagnostics::{CallTrace, Subject},
     execution::ExecutionRules,
     outcome::{WatchdogAction, classify, with_log_excerpt},
     plugin::PluginInner,
@@ -18,10 +20,10 @@ use crate::{
 use bytes::Bytes;
 use lease::SandboxLease;
 use quorate_replica::{
-    MessageAnswer, Overlay,
+    FIRST_UPGRADE_TIMER, MessageAnswer, Overlay, REPEATED_UPGRADE_TIMER,
     ports::{
         Call, CallFailure, Callback, GroupInfo, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine,
-        Outcome, StoreView, Trap, TrapKind,
+        Outcome, StoreView, Trap, TrapKind, limit_remedy,
     },
 };
 use quorate_types::{Caller, ExecutionVersion, MachineKind, Position, RangeState, Route};
@@ -47,10 +49,13 @@ type QueryParams<'a> = (&'a [u8],);
 pub(crate) struct WasmInstance {
     plugin: Arc<PluginInner>,
     sandbox: SandboxLease,
+    /// The fuel that the last call used, even if it trapped.
+    fuel_used: u64,
 }
 
 /// The context and the resource limits of one call into a plugin.
-struct CallOptions {
+struct CallOptions<'a> {
+    subject: Subject<'a>,
     phase: Phase,
     position: Position,
     fuel: u64,
@@ -71,7 +76,11 @@ impl WasmInstance {
         purpose: Purpose,
     ) -> Result<Result<Self, Trap>, HostFault> {
         check_limits(&plugin, limits)?;
-        Ok(SandboxLease::acquire(&plugin, group, limits, purpose)?.map(|sandbox| Self { plugin, sandbox }))
+        Ok(SandboxLease::acquire(&plugin, group, limits, purpose)?.map(|sandbox| Self {
+            plugin,
+            sandbox,
+            fuel_used: 0,
+        }))
     }
 
     /// Finds an exported function and checks its type.
@@ -90,7 +99,7 @@ impl WasmInstance {
         &mut self,
         function: &ComponentExportIndex,
         parameters: P,
-        options: &CallOptions,
+        options: &CallOptions<'_>,
     ) -> Result<Result<(R, u64), Trap>, HostFault>
     where
         P: ComponentNamedList + Lower,
@@ -106,7 +115,7 @@ impl WasmInstance {
         &mut self,
         function: &TypedFunc<P, R>,
         parameters: P,
-        options: &CallOptions,
+        options: &CallOptions<'_>,
     ) -> Result<Result<(R, u64), Trap>, HostFault>
     where
         P: ComponentNamedList + Lower,
@@ -119,18 +128,53 @@ impl WasmInstance {
         }
         let to_fault =
             |error: wasmtime::Error| HostFault::from_message(format!("calling a plugin: {error:#}"));
+        let memory = self.sandbox.inspected_memory(&self.plugin);
         self.sandbox.store.data_mut().begin_call(options.phase, options.position);
         self.sandbox.store.set_epoch_deadline(options.ticks);
         self.sandbox.store.set_fuel(options.fuel).map_err(to_fault)?;
-        let execution = self.plugin.execution;
-        match run_guest(execution, &mut self.sandbox.store, |store| function.call(store, parameters)) {
-            Ok(result) => {
-                let remaining = self.sandbox.store.get_fuel().map_err(to_fault)?;
-                self.sandbox.is_poisoned = false;
-                Ok(Ok((result, options.fuel.saturating_sub(remaining))))
-            }
-            Err(error) => classify(error, self.sandbox.store.data_mut(), options.watchdog).map(Err),
+        let store = &mut self.sandbox.store;
+        if let Some(inspector) = &self.plugin.inspector {
+            CallTrace::begin(inspector, store, memory, options.subject, options.fuel);
         }
+        let result = run_guest(self.plugin.execution, store, |store| function.call(store, parameters));
+        self.fuel_used = options.fuel.saturating_sub(store.get_fuel().map_err(to_fault)?);
+        match result {
+            Ok(result) => {
+                CallTrace::end(store, self.fuel_used, None);
+                self.sandbox.is_poisoned = false;
+                Ok(Ok((result, self.fuel_used)))
+            }
+            Err(error) => {
+                let mut trap = classify(&error, store.data_mut(), options.watchdog)?;
+                CallTrace::end(store, self.fuel_used, Some(&error));
+                if self.may_advise(options) {
+                    trap.message += &advice::for_trap(&trap, &error, self.sandbox.store.data(), options.fuel);
+                }
+                Ok(Err(trap))
+            }
+        }
+    }
+
+    /// Whether a trap's message may say more than in the first release. That of an upgrade or a resharding becomes part of
+    /// the replicated state, which a local run discards.
+    fn may_advise(&self, options: &CallOptions<'_>) -> bool {
+        let is_replicated = match options.phase {
+            Phase::Apply => {
+                matches!(options.subject, Subject::Timer(FIRST_UPGRADE_TIMER | REPEATED_UPGRADE_TIMER))
+            }
+            Phase::Answer | Phase::Query | Phase::Lifecycle { .. } => false,
+            _ => true,
+        };
+        !is_replicated || self.plugin.inspector.is_some()
+    }
+
+    /// Returns the trap for a reply or rejection of `bytes`, which exceeds the group's limit.
+    fn oversized(&mut self, subject: &str, bytes: usize, options: &CallOptions<'_>) -> Outcome {
+        self.sandbox.is_poisoned = true;
+        let max = self.sandbox.store.data().limits.reply_bytes_max;
+        let mut message = format!("{subject} is {bytes} bytes, but the group's limit is {max}");
+        message.extend(self.may_advise(options).then(|| limit_remedy("reply_bytes_max")));
+        Outcome::Trapped(Trap { kind: TrapKind::LimitExceeded, message })
     }
 
     /// Calls `apply` or `query`, and enforces the group's limit on the size of the response.
@@ -138,7 +182,7 @@ impl WasmInstance {
         &mut self,
         function: &TypedFunc<P, Response>,
         parameters: P,
-        options: &CallOptions,
+        options: &CallOptions<'_>,
     ) -> Result<Call, HostFault>
     where
         P: ComponentNamedList + Lower,
@@ -149,10 +193,7 @@ impl WasmInstance {
             Ok(((Ok(response) | Err(response),), _))
                 if u64::try_from(response.len()).unwrap_or(u64::MAX) > max =>
             {
-                self.sandbox.is_poisoned = true;
-                let message =
-                    format!("the response is {} bytes, but the group's limit is {max}", response.len());
-                (Outcome::Trapped(Trap { kind: TrapKind::LimitExceeded, message }), options.fuel)
+                (self.oversized("the response", response.len(), options), options.fuel)
             }
             Ok(((Ok(reply),), fuel)) => (Outcome::Reply(reply.into()), fuel),
             Ok(((Err(rejection),), fuel)) => (Outcome::Rejection(rejection.into()), fuel),
@@ -168,11 +209,11 @@ impl WasmInstance {
         let (events, timers) = (mem::take(&mut state.events), mem::take(&mut state.timers));
         let messages = mem::take(&mut state.messages);
         let (event_key, logs) = (state.event_key.take(), state.take_logs());
-        let outcome = match outcome {
-            Outcome::Trapped(trap) => Outcome::Trapped(with_log_excerpt(trap, &logs)),
-            other => other,
+        let (outcome, fuel_before_trap) = match outcome {
+            Outcome::Trapped(trap) => (Outcome::Trapped(self.explain(trap, &logs)), Some(self.fuel_used)),
+            other => (other, None),
         };
-        let call = Call { fuel, logs, ..Call::from_outcome(outcome) };
+        let call = Call { fuel, fuel_before_trap, logs, ..Call::from_outcome(outcome) };
         if matches!(call.outcome, Outcome::Reply(_)) {
             Call { events, event_key, timers, messages, ..call }
         } else {
@@ -180,9 +221,19 @@ impl WasmInstance {
         }
     }
 
+    /// Adds the plugin's logged errors to the trap of the last call, and what diagnostics know about it.
+    fn explain(&self, trap: Trap, logs: &[LogLine]) -> Trap {
+        let mut trap = with_log_excerpt(trap, logs);
+        if let Some(trace) = &self.sandbox.store.data().trace {
+            trace.explain(&mut trap);
+        }
+        trap
+    }
+
     /// Returns the options for a command or a timer, which may change replicated state.
-    fn apply_options(&self, position: Position) -> CallOptions {
+    fn apply_options<'a>(&self, subject: Subject<'a>, position: Position) -> CallOptions<'a> {
         CallOptions {
+            subject,
             phase: Phase::Apply,
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_command,
@@ -197,8 +248,9 @@ impl WasmInstance {
         self.sandbox.store.get_fuel().expect("fuel metering is enabled")
     }
 
-    fn snapshot_options(&self, phase: Phase, position: Position) -> CallOptions {
+    fn snapshot_options(&self, phase: Phase, position: Position) -> CallOptions<'static> {
         CallOptions {
+            subject: Subject::Other,
             phase,
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_snapshot,
@@ -210,7 +262,7 @@ impl WasmInstance {
     fn save_or_load(
         &mut self,
         function: Option<ComponentExportIndex>,
-        options: &CallOptions,
+        options: &CallOptions<'_>,
     ) -> Result<Result<(), CallFailure>, HostFault> {
         let function = function.ok_or_else(|| {
             HostFault::from_message(
@@ -227,10 +279,9 @@ impl WasmInstance {
     /// Converts a trap into a `CallFailure` whose message quotes the plugin's logged errors. The log lines
     /// remain available to `take_logs`.
     fn trap_failure(&mut self, trap: Trap) -> CallFailure {
-        let state = self.sandbox.store.data_mut();
-        let logs = state.take_logs();
-        let trap = with_log_excerpt(trap, &logs);
-        state.logs = logs;
+        let logs = self.sandbox.store.data_mut().take_logs();
+        let trap = self.explain(trap, &logs);
+        self.sandbox.store.data_mut().logs = logs;
         CallFailure::Trapped(trap)
     }
 }
@@ -292,7 +343,7 @@ impl Instance for WasmInstance {
         command: &Bytes,
         store: Overlay,
     ) -> Result<(Call, Overlay), HostFault> {
-        let options = self.apply_options(position);
+        let options = self.apply_options(Subject::Request(command), position);
         let function: TypedFunc<ApplyParams<'_>, Response> = match self.sandbox.apply {
             Some(function) => function,
             None => {
@@ -351,6 +402,7 @@ impl Instance for WasmInstance {
         store: Arc<dyn StoreView>,
     ) -> Result<Call, HostFault> {
         let options = CallOptions {
+            subject: Subject::Request(request),
             phase: Phase::Query,
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_query,

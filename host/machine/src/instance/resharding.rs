@@ -1,7 +1,7 @@
 //! Calls a plugin's `quorate:machine/resharding` exports. The replica validates the returned border and
 //! limits the size of the slice.
 
-use super::{CallOptions, WasmInstance};
+use super::{CallOptions, Subject, WasmInstance};
 use crate::{outcome::WatchdogAction, state::Phase, text::sanitize};
 use bytes::Bytes;
 use quorate_replica::{
@@ -57,6 +57,7 @@ impl WasmInstance {
         let function = function
             .ok_or_else(|| HostFault::from_message("a plugin without `resharding` cannot move a slice"))?;
         let options = CallOptions {
+            subject: Subject::Other,
             phase,
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_migration,

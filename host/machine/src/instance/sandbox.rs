@@ -2,6 +2,7 @@
 
 use super::{ApplyParams, QueryParams, Response, run_guest};
 use crate::{
+    diagnostics::MemoryAddress,
     fuel,
     outcome::{WatchdogAction, classify},
     plugin::PluginInner,
@@ -31,6 +32,8 @@ pub(crate) struct Sandbox {
     pub(super) is_poisoned: bool,
     /// `None` if the sandbox will not be rewound.
     pub(super) baseline: Option<Baseline>,
+    /// Where diagnostics read an interpreter's stack. Found at the first call.
+    memory: Option<MemoryAddress>,
 }
 
 impl Sandbox {
@@ -51,17 +54,33 @@ impl Sandbox {
         store.set_fuel(fuel::START).map_err(to_fault)?;
         match run_guest(plugin.execution, &mut store, |store| plugin.instance_pre.instantiate(store)) {
             Ok(instance) => {
-                let sandbox =
-                    Self { store, instance, apply: None, query: None, is_poisoned: false, baseline: None };
+                let sandbox = Self {
+                    store,
+                    instance,
+                    apply: None,
+                    query: None,
+                    is_poisoned: false,
+                    baseline: None,
+                    memory: None,
+                };
                 Ok(Some(Ok(Box::new(sandbox))))
             }
             // An initial memory or table size above the group's limits is denied without a wasmtime trap.
             Err(error) if error.is::<wasmtime::Trap>() || store.data().is_plugin_failure() => {
-                classify(error, store.data_mut(), WatchdogAction::Fault).map(|trap| Some(Err(trap)))
+                classify(&error, store.data_mut(), WatchdogAction::Fault).map(|trap| Some(Err(trap)))
             }
             Err(error) if error.is::<PoolConcurrencyLimitError>() => Ok(None),
             Err(error) => Err(to_fault(error)),
         }
+    }
+
+    /// Returns the memory that diagnostics need, if any. This can change the store's fuel and deadline.
+    pub(super) fn inspected_memory(&mut self, plugin: &PluginInner) -> Option<MemoryAddress> {
+        let inspector = plugin.inspector.as_ref()?;
+        let find =
+            || stack::call(plugin.execution, || inspector.find_memory(&mut self.store, &self.instance));
+        self.memory = self.memory.or_else(find);
+        self.memory
     }
 
     /// Prepares a new sandbox for rewinding, if that is possible.

@@ -1,6 +1,6 @@
 //! Calls a plugin's `quorate:machine/upgrade` exports, which report and migrate the version of its state.
 
-use super::{CallOptions, WasmInstance};
+use super::{CallOptions, Subject, WasmInstance};
 use crate::{
     outcome::WatchdogAction,
     state::{MigrationSource, Phase},
@@ -23,6 +23,7 @@ impl WasmInstance {
         let plugin = self.plugin.clone();
         let Some(exports) = plugin.exports.upgrade.as_ref() else { return Ok(Ok(0)) };
         let options = CallOptions {
+            subject: Subject::Other,
             phase: Phase::StateVersion,
             position: Position::default(),
             fuel: self.sandbox.store.data().limits.fuel_per_query,
@@ -73,6 +74,7 @@ impl WasmInstance {
         state: MigrationSource,
     ) -> Result<Result<(), CallFailure>, HostFault> {
         let options = CallOptions {
+            subject: Subject::Other,
             phase: Phase::Migrate(state),
             position,
             fuel: self.sandbox.store.data().limits.fuel_per_migration,

@@ -63,7 +63,7 @@ impl Accessors {
     }
 
     /// Returns views of the instance's memories, at their current sizes. Nothing is copied.
-    pub(super) fn memories(
+    pub(crate) fn memories(
         &self,
         store: &mut Store<HostState>,
         instance: &Instance,

@@ -111,7 +111,11 @@ fn oversized_event_traps() {
     let call = apply(emitter().start_with(&limits).as_mut(), b"++++");
     assert_eq!(
         expect_trap(&call),
-        (TrapKind::LimitExceeded, "an event is 9 bytes, but the group's limit is 8")
+        (
+            TrapKind::LimitExceeded,
+            "an event is 9 bytes, but the group's limit is 8; raise it with `quorate group set GROUP --limit \
+             event_bytes_max=VALUE`"
+        )
     );
 }
 

@@ -2,6 +2,7 @@
 
 mod caller;
 mod code_cache;
+mod diagnostics;
 mod engine;
 mod execution;
 mod fuel;

@@ -6,8 +6,8 @@ use super::kit::{
 use crate::{Engine, EngineConfig};
 use bytes::Bytes;
 use quorate_replica::{
-    Overlay,
-    ports::{EmptyView, GroupLimits, Outcome, Plugin, TrapKind},
+    FIRST_UPGRADE_TIMER, Overlay,
+    ports::{CallFailure, EmptyView, GroupLimits, Outcome, Plugin, Trap, TrapKind},
 };
 use std::sync::{
     Arc,
@@ -35,7 +35,7 @@ fn trap_message_describes_failed_instruction() {
     let cases = [
         ("unreachable", "wasm `unreachable` instruction executed"),
         ("(drop (i32.div_u (i32.const 1) (i32.const 0))) unreachable", "integer divide by zero"),
-        ("(drop (i32.load (i32.const -4))) unreachable", "out of bounds memory access"),
+        ("(drop (i32.load (i32.const 0x40000000))) unreachable", "out of bounds memory access"),
         ("(drop (i32.trunc_f64_s (f64.const nan))) unreachable", "invalid conversion to integer"),
     ];
     for (body, message) in cases {
@@ -48,8 +48,45 @@ fn trap_message_describes_failed_instruction() {
 #[test]
 fn endless_loop_runs_out_of_fuel() {
     let call = apply(Guest::store().apply("(loop $again (br $again)) unreachable").start().as_mut(), b"");
-    assert_eq!(expect_trap(&call), (TrapKind::OutOfFuel, "the call exceeded the group's fuel limit"));
-    assert_eq!(call.fuel, GroupLimits::default().fuel_per_command);
+    let message = "the call exceeded the group's fuel limit of 200000000; raise it with `quorate group set GROUP \
+                   --limit fuel_per_command=VALUE`";
+    assert_eq!(expect_trap(&call), (TrapKind::OutOfFuel, message));
+    assert_eq!((call.fuel, call.fuel_used()), (200_000_000, 200_000_000));
+}
+
+#[test]
+fn trap_that_enters_the_replicated_state_keeps_its_released_wording() {
+    let spin = "(loop $again (br $again)) unreachable";
+    let limits =
+        GroupLimits { fuel_per_command: 10_000, fuel_per_migration: 10_000, ..GroupLimits::default() };
+    let plugin = Guest::store().timers(spin).upgrade("(i32.const 1)", spin).compile();
+    let start = || plugin.start(&group(), &limits).expect("starts");
+    let message = "the call exceeded the group's fuel limit";
+    let (migrated, _) = start().migrate_store(position_at(10), 0, Overlay::empty()).expect("no fault");
+    assert_eq!(
+        migrated,
+        Err(CallFailure::Trapped(Trap { kind: TrapKind::OutOfFuel, message: message.into() }))
+    );
+    let (fired, _) = start().fired(position_at(10), FIRST_UPGRADE_TIMER, Overlay::empty()).expect("no fault");
+    assert_eq!(expect_trap(&fired).1, message);
+}
+
+#[test]
+fn trap_reports_the_fuel_that_it_used() {
+    let call = apply(Guest::store().apply("(drop (call $random)) unreachable").start().as_mut(), b"");
+    assert!((100..200).contains(&call.fuel_used()), "{call:?}");
+}
+
+#[test]
+fn access_below_address_zero_is_explained_as_a_stack_overflow() {
+    let guest = Guest::store().apply("(i32.store offset=12 (i32.const -16) (i32.const 0)) unreachable");
+    let call = apply(guest.start().as_mut(), b"");
+    let (kind, message) = expect_trap(&call);
+    assert_eq!(kind, TrapKind::Instruction, "the kind is replicated");
+    assert!(
+        message.starts_with("out of bounds memory access") && message.contains("overflowed its stack"),
+        "{message}"
+    );
 }
 
 #[test]
@@ -58,6 +95,7 @@ fn query_has_its_own_fuel_budget() {
     let guest = Guest::store().query("(loop $again (br $again)) unreachable");
     let call = query(guest.start_with(&limits).as_mut(), b"");
     assert_eq!((expect_trap(&call).0, call.fuel), (TrapKind::OutOfFuel, 12_345));
+    assert!(expect_trap(&call).1.contains("--limit fuel_per_query="));
 }
 
 #[test]
@@ -97,7 +135,11 @@ fn oversized_reply_traps() {
     let call = apply(instance.as_mut(), b"12345");
     assert_eq!(
         expect_trap(&call),
-        (TrapKind::LimitExceeded, "the response is 5 bytes, but the group's limit is 4")
+        (
+            TrapKind::LimitExceeded,
+            "the response is 5 bytes, but the group's limit is 4; raise it with `quorate group set GROUP --limit \
+             reply_bytes_max=VALUE`"
+        )
     );
     assert_eq!(call.fuel, limits.fuel_per_command);
     assert!(

@@ -118,8 +118,10 @@ impl EntryTables {
             Some(RetentionRefusal::StreamFull { bytes_max: limits.event_retention_bytes_max }.into())
         };
         let Some(refusal) = refusal else { return call };
-        let fuel = if matches!(refusal, Outcome::Trapped(_)) { limits.fuel_per_command } else { call.fuel };
-        Call { fuel, logs: call.logs, ..Call::from_outcome(refusal) }
+        let fuel_before_trap = matches!(refusal, Outcome::Trapped(_)).then(|| call.fuel_used());
+        let fuel = if fuel_before_trap.is_some() { limits.fuel_per_command } else { call.fuel };
+        Call { fuel, fuel_before_trap, logs: call.logs, ..Call::from_outcome(refusal) }
+            .with_request(task.command())
     }
 
     pub(crate) fn writer(&mut self) -> &mut TableWriter {

@@ -2,8 +2,9 @@
 
 use super::apply_instance::LogCalls;
 use crate::{
-    CommittedEntry, MessageAnswer, Overlay, ReplicaStart, bounds,
-    ports::{Call, GroupLimits, HostFault, Outcome, PendingTimers, Trap, TrapKind},
+    CommittedEntry, FIRST_UPGRADE_TIMER, MessageAnswer, Overlay, REPEATED_UPGRADE_TIMER, ReplicaStart,
+    bounds,
+    ports::{Call, GroupLimits, HostFault, Outcome, PendingTimers, Trap, TrapKind, limit_remedy},
     refuse_user,
 };
 use bytes::Bytes;
@@ -161,7 +162,7 @@ impl<'a> Task<'a> {
     }
 
     /// Returns the input of the plugin's `apply` function, if the task calls it.
-    fn command(&self) -> Option<&'a Bytes> {
+    pub(super) fn command(&self) -> Option<&'a Bytes> {
         match *self {
             Self::Command(command, ..)
             | Self::SessionCommand(_, command, ..)
@@ -208,18 +209,22 @@ impl<'a> Task<'a> {
                 instance.apply(position, command, self.caller(), store)?
             }
         };
-        Ok((check_call(start, call, timers, &start.limits, start.limits.fuel_per_command)?, store))
+        let is_replicated = matches!(self, Self::Timer(FIRST_UPGRADE_TIMER | REPEATED_UPGRADE_TIMER));
+        let call =
+            check_call(start, call, timers, &start.limits, start.limits.fuel_per_command, is_replicated)?;
+        Ok((call.with_request(self.command()), store))
     }
 }
 
 /// Turns the result of a call from the log into a trap if it exceeds `limits`. A trap is charged all of
-/// `budget`.
+/// `budget`. If its message `is_replicated`, it must be the same in all releases.
 pub(crate) fn check_call(
     start: &ReplicaStart,
     mut call: Call,
     timers: &PendingTimers,
     limits: &GroupLimits,
     budget: u64,
+    is_replicated: bool,
 ) -> Result<Call, HostFault> {
     if let Outcome::Trapped(Trap { kind: TrapKind::Watchdog, message }) = &call.outcome {
         // Whether the watchdog fires depends on the node, so it must never become a command's outcome.
@@ -227,7 +232,10 @@ pub(crate) fn check_call(
     }
     if matches!(call.outcome, Outcome::Reply(_)) && !call.timers.is_empty() {
         let trap = if start.plugin.has_timers() {
-            bounds::timers_trap(&call.timers, timers, limits)
+            bounds::timers_trap(&call.timers, timers, limits).map(|mut trap| {
+                trap.message.extend((!is_replicated).then(|| limit_remedy("timers_max")));
+                trap
+            })
         } else {
             Some(no_timers_trap())
         };

@@ -31,6 +31,8 @@ pub enum StoreError {
         item: &'static str,
         /// The item's size in bytes.
         bytes: u64,
+        /// The limit's name.
+        limit: &'static str,
         /// The limit in bytes.
         max: u64,
     },
@@ -75,6 +77,8 @@ struct StoreLimits {
     key_bytes_max: u64,
     value_bytes_max: u64,
     changed_bytes_max: u64,
+    /// The group's limit that `changed_bytes_max` comes from.
+    changed_bytes_name: &'static str,
 }
 
 /// One layer of changes: keys that are set or deleted, and ranges in which all other keys are deleted.
@@ -124,7 +128,9 @@ impl Overlay {
     /// Creates an overlay for a migration of the whole state, which may change more bytes than a command.
     #[must_use]
     pub fn for_migration(view: Arc<dyn StoreView>, limits: &GroupLimits) -> Self {
-        Self::with_change_limit(view, limits, limits.changed_bytes_per_migration_max)
+        let mut overlay = Self::new(view, limits);
+        overlay.use_migration_limit(limits);
+        overlay
     }
 
     /// Creates an overlay without limits, for the host's own rows.
@@ -149,6 +155,7 @@ impl Overlay {
             key_bytes_max: limits.key_bytes_max,
             value_bytes_max: limits.value_bytes_max,
             changed_bytes_max,
+            changed_bytes_name: "changed_bytes_per_command_max",
         };
         Self(Box::new(Layers {
             view,
@@ -161,9 +168,10 @@ impl Overlay {
         }))
     }
 
-    /// Replaces the limit on the bytes that one call may change.
-    pub(crate) fn set_change_limit(&mut self, changed_bytes_max: u64) {
-        self.0.limits.changed_bytes_max = changed_bytes_max;
+    /// Replaces the limit on the bytes that one call may change with that of a migration.
+    pub(crate) fn use_migration_limit(&mut self, limits: &GroupLimits) {
+        self.0.limits.changed_bytes_max = limits.changed_bytes_per_migration_max;
+        self.0.limits.changed_bytes_name = "changed_bytes_per_migration_max";
     }
 
     /// Adds a cache of the ranges that are known to be empty in the view.
@@ -201,7 +209,7 @@ impl Overlay {
         let bytes = length(&value);
         let max = self.0.limits.value_bytes_max;
         if bytes > max {
-            return Err(StoreError::Limit { item: "a value", bytes, max });
+            return Err(StoreError::Limit { item: "a value", bytes, limit: "value_bytes_max", max });
         }
         self.charge(length(&key) + bytes)?;
         self.0.empty_ranges.get_mut().mark_written(&key);
@@ -290,7 +298,8 @@ impl Overlay {
         let bytes = self.0.command_bytes.saturating_add(bytes);
         let max = self.0.limits.changed_bytes_max;
         if bytes > max {
-            return Err(StoreError::Limit { item: "the command's write set", bytes, max });
+            let limit = self.0.limits.changed_bytes_name;
+            return Err(StoreError::Limit { item: "the command's write set", bytes, limit, max });
         }
         self.0.command_bytes = bytes;
         Ok(())
@@ -303,7 +312,11 @@ impl Overlay {
     fn check_key(&self, key: &[u8]) -> Result<(), StoreError> {
         let bytes = length(key);
         let max = self.0.limits.key_bytes_max;
-        if bytes > max { Err(StoreError::Limit { item: "a key", bytes, max }) } else { Ok(()) }
+        if bytes > max {
+            Err(StoreError::Limit { item: "a key", bytes, limit: "key_bytes_max", max })
+        } else {
+            Ok(())
+        }
     }
 
     fn check_range(&self, range: &KeyRange) -> Result<(), StoreError> {

@@ -141,7 +141,7 @@ fn scan_stops_at_limits_but_returns_at_least_one_pair() {
 
 fn exceeded_limit(result: &Result<(), StoreError>) -> Option<(&'static str, u64, u64)> {
     match result {
-        Err(StoreError::Limit { item, bytes, max }) => Some((item, *bytes, *max)),
+        Err(StoreError::Limit { item, bytes, max, .. }) => Some((item, *bytes, *max)),
         _ => None,
     }
 }

@@ -11,8 +11,12 @@ use std::{fmt, sync::Arc};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
     pub outcome: Outcome,
-    /// The fuel that the call consumed. A trap is charged the whole budget.
+    /// The fuel that the call is charged. A trap is charged the whole budget.
     pub fuel: u64,
+    /// For a trap: the fuel that the call had consumed. It depends on the engine, so it may only be reported.
+    pub fuel_before_trap: Option<u64>,
+    /// For a trap: the command or query, from which the API names the method.
+    pub trapped_request: Option<Bytes>,
     /// The events that the call emitted. Empty unless the outcome is a reply.
     pub events: Vec<Event>,
     /// The routing key that the plugin specified for the call's events. If the command has a routing key of
@@ -37,6 +41,8 @@ impl Call {
         Self {
             outcome,
             fuel: 0,
+            fuel_before_trap: None,
+            trapped_request: None,
             events,
             event_key: None,
             timers,
@@ -44,6 +50,20 @@ impl Call {
             logs,
             duplicate_of: None,
         }
+    }
+
+    /// Returns the fuel to report to a client or an author. For a trap, it can be less than the charge.
+    #[must_use]
+    pub fn fuel_used(&self) -> u64 {
+        self.fuel_before_trap.unwrap_or(self.fuel)
+    }
+
+    /// Attaches the command or query if the call trapped.
+    pub(crate) fn with_request(mut self, request: Option<&Bytes>) -> Self {
+        if matches!(self.outcome, Outcome::Trapped(_)) {
+            self.trapped_request = request.cloned();
+        }
+        self
     }
 }
 
@@ -84,6 +104,12 @@ impl fmt::Display for Trap {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}: {}", self.kind, self.message)
     }
+}
+
+/// Returns the end of a trap's message, which tells how to raise the group's limit of this name.
+#[must_use]
+pub fn limit_remedy(limit: &str) -> String {
+    format!("; raise it with `quorate group set GROUP --limit {limit}=VALUE`")
 }
 
 /// The cause of a trap.

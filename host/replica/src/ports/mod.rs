@@ -21,6 +21,7 @@ mod timers;
 pub use activation::{ActivationRecord, ActivePlugin, NoOtherPlugins, Plugins};
 pub use call::{
     Call, CallFailure, Callback, Event, LifecycleEvent, LogLevel, LogLine, Outcome, Trap, TrapKind,
+    limit_remedy,
 };
 pub use fault::HostFault;
 pub use full::{Outgrown, QuotaFull, StoreGrowth};

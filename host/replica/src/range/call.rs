@@ -100,7 +100,7 @@ impl SliceCall {
         // The reply is the range's new boundary or an error message, so the limit for replies to clients does
         // not apply.
         let limits = GroupLimits { reply_bytes_max: u64::MAX, timers_max, ..start.limits.clone() };
-        let call = execution::check_call(start, call, timers, &limits, limits.fuel_per_migration)?;
+        let call = execution::check_call(start, call, timers, &limits, limits.fuel_per_migration, true)?;
         let (state, state_bytes) =
             mem::take(&mut *sink.written.lock().unwrap_or_else(PoisonError::into_inner));
         Ok((SliceOutput { call, state, state_bytes, has_unread }, store))

@@ -49,7 +49,7 @@ pub fn fire_upgrade_timer(
     }
     point.timers.apply_changes(&call.timers, position.time_ms, &next.limits);
     overlay.commit_command();
-    overlay.set_change_limit(next.limits.changed_bytes_per_migration_max);
+    overlay.use_migration_limit(&next.limits);
     Ok(Ok(overlay))
 }
 

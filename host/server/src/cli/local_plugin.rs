@@ -11,7 +11,7 @@ use super::{
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use quorate_api::ApiError;
-use quorate_machine::{CodeCacheConfig, Engine, EngineConfig};
+use quorate_machine::{CodeCacheConfig, Diagnostics, Engine, EngineConfig};
 use quorate_proto::reason;
 use quorate_runtime::{ValidatedPlugin, validate_and_log};
 use quorate_toolchain::{BuildError, Progress, build_plugin};
@@ -194,13 +194,13 @@ pub(super) fn compiled_directory() -> Option<PathBuf> {
 
 /// Creates an engine with a small instance pool, for running one plugin in a few replicas.
 pub(super) fn trial_engine() -> Result<Engine, Failure> {
-    trial_engine_for(1)
+    trial_engine_for(1, None)
 }
 
 /// Like [`trial_engine`], with enough instances for this number of groups.
-pub(super) fn trial_engine_for(groups: usize) -> Result<Engine, Failure> {
+pub(super) fn trial_engine_for(groups: usize, diagnostics: Option<Diagnostics>) -> Result<Engine, Failure> {
     let instances_max = TRIAL_INSTANCES.saturating_mul(u32::try_from(groups).unwrap_or(u32::MAX));
-    let config = EngineConfig { instances_max, ..EngineConfig::default() };
+    let config = EngineConfig { instances_max, diagnostics, ..EngineConfig::default() };
     // Cache compiled code, because a Python plugin takes seconds to compile and is tested and checked
     // repeatedly.
     let code_cache = compiled_directory().map(CodeCacheConfig::shared);

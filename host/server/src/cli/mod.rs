@@ -49,6 +49,7 @@ mod plugin_lines;
 mod plugin_test;
 mod plugins;
 mod problems;
+mod profile;
 mod query;
 mod reload;
 mod replay;

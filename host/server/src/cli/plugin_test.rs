@@ -7,13 +7,14 @@ use super::{
     local_plugin::{COMPONENT_BYTES_MAX, spinner, trial_engine_for},
     output::{Output, note},
     plugin_lines::PluginLines,
+    profile::ProfileArguments,
     report::{StepLines, TestReport},
 };
 use crate::quotes::quotes_remedy;
 use clap::Args;
 use indicatif::ProgressBar;
 use quorate_api::ApiError;
-use quorate_machine::Engine;
+use quorate_machine::{Diagnostics, Engine};
 use quorate_proto::reason;
 use quorate_replica::ports::GroupLimits;
 use quorate_runtime::RequestError;
@@ -43,6 +44,8 @@ pub(crate) struct PluginTestArguments {
     /// them.
     #[arg(long, requires = "resharding")]
     pub(crate) ordered_only: bool,
+    #[command(flatten)]
+    profile: ProfileArguments,
 }
 
 const DEFAULT_SCRIPT: &str = "tests.toml";
@@ -51,6 +54,16 @@ const SCRIPT_BYTES_MAX: usize = 16 << 20;
 
 /// Runs `quorate plugin test`.
 pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(), Failure> {
+    let diagnostics = arguments.profile.start(0)?;
+    let result = test(arguments, diagnostics.clone(), output);
+    output.print(&arguments.profile.finish(&diagnostics, result, output)?)
+}
+
+fn test(
+    arguments: &PluginTestArguments,
+    diagnostics: Diagnostics,
+    output: Output,
+) -> Result<TestReport, Failure> {
     let is_script = arguments.file.extension().is_some_and(|extension| extension == "toml");
     let (bytes, path) = if is_script && arguments.script == Path::new(DEFAULT_SCRIPT) {
         (None, &arguments.file)
@@ -72,7 +85,7 @@ pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(),
     })?;
     let spinner = spinner();
     spinner.set_message("compiling and testing");
-    let engine = trial_engine_for(script.groups.len())?;
+    let engine = trial_engine_for(script.groups.len(), Some(diagnostics))?;
     let subject = load_plugins(&mut script, path, bytes.as_deref(), &engine, &spinner)
         .inspect_err(|_| spinner.finish_and_clear())?;
     if arguments.resharding {
@@ -103,7 +116,7 @@ pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(),
         let message = format!("{} of {} cases failed:\n{}", all.len(), script.cases.len(), all.join("\n"));
         Failure::new(reason::PLUGIN_TEST_FAILED, message).remedy("fix the plugin or the script")
     })?;
-    output.print(&TestReport { file: arguments.file.clone(), cases, steps, fuel, slices, logs })
+    Ok(TestReport { file: arguments.file.clone(), cases, steps, fuel, slices, logs })
 }
 
 pub(super) fn compile(engine: &Engine, bytes: &[u8]) -> Result<PluginUnderTest, Failure> {

@@ -7,6 +7,7 @@ mod index_state;
 mod inspection;
 mod keys;
 mod kv;
+pub mod labels;
 mod routes;
 mod row;
 mod row_check;

@@ -61,6 +61,7 @@ fn put(mut context: Context<'_>, key: &GuestBytes, value: &WasmStr) -> Result<()
     store::charge_write(&mut context, bytes)?;
     let value = context.data().arena.copy(value.to_str(&context)?.as_bytes());
     let key = copy_to_arena(&context, key);
+    store::trace_write(&mut context, &key, value.len());
     store::write(context, "store-text.put", |store| store.put(key, value))
 }
 
@@ -107,7 +108,7 @@ fn read_page(
         // A scan can end early at its own size limit, so only an empty one shows that the range has ended.
         range.limit = (limit - page.len()).saturating_add(1);
         let scan = if page.is_empty() { Overlay::scan } else { Overlay::continue_scan };
-        let pairs = store::read_pairs(context, "store-text.scan", |store| scan(store, &range))?;
+        let pairs = store::read_pairs(context, "store-text.scan", &range, scan)?;
         let Some((last, _)) = pairs.last() else { return Ok((page, false)) };
         if reverse {
             range.keys.end = Some(last.clone());

@@ -30,14 +30,15 @@ impl Datetime {
 
 /// Returns the current call's log time (the timestamp from the Raft log), but at least 1. There is no log
 /// time during instantiation, and some language runtimes treat a clock at zero as broken.
-fn time_ms(context: &Context<'_>) -> u64 {
+fn time_ms(context: &mut Context<'_>) -> u64 {
+    context.data_mut().clock_reads += 1;
     context.data().position.time_ms.max(1)
 }
 
 pub(super) fn wall(instance: &mut Instance<'_>) -> Result<()> {
     instance.func_wrap("now", |mut context: Context<'_>, (): ()| {
         fuel::charge(&mut context, fuel::CALL)?;
-        Ok((Datetime::from_millis(time_ms(&context)),))
+        Ok((Datetime::from_millis(time_ms(&mut context)),))
     })?;
     instance.func_wrap("resolution", |context: Context<'_>, (): ()| {
         fuel::charge(context, fuel::CALL)?;
@@ -48,7 +49,7 @@ pub(super) fn wall(instance: &mut Instance<'_>) -> Result<()> {
 pub(super) fn monotonic(instance: &mut Instance<'_>) -> Result<()> {
     instance.func_wrap("now", |mut context: Context<'_>, (): ()| {
         fuel::charge(&mut context, fuel::CALL)?;
-        Ok((time_ms(&context).saturating_mul(NANOSECONDS_PER_MILLISECOND),))
+        Ok((time_ms(&mut context).saturating_mul(NANOSECONDS_PER_MILLISECOND),))
     })?;
     instance.func_wrap("resolution", |context: Context<'_>, (): ()| {
         fuel::charge(context, fuel::CALL)?;

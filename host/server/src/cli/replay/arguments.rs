@@ -8,6 +8,7 @@ use crate::cli::{
     exit::Exit,
     failure::Failure,
     local_plugin::compiled_directory,
+    profile::ProfileArguments,
 };
 use clap::{ArgGroup, Args};
 use quorate_backup::{
@@ -65,6 +66,8 @@ pub(crate) struct ReplayArguments {
     #[arg(long, requires = "bisect", conflicts_with_all = ["step", "query", "plugin"])]
     pub(super) every: bool,
     #[command(flatten)]
+    pub(super) profile: ProfileArguments,
+    #[command(flatten)]
     pub(super) scratch: ScratchArguments,
 }
 
@@ -84,6 +87,7 @@ impl ScratchArguments {
         ReplayOptions {
             scratch: self.scratch.clone(),
             code_cache: compiled_directory().map(CodeCacheConfig::shared),
+            diagnostics: None,
             engine: None,
         }
     }

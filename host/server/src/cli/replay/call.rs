@@ -153,6 +153,9 @@ pub(super) enum OutcomeReport {
     Trapped {
         trap: &'static str,
         message: String,
+        /// The lines with the call's stack, method and table operations.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        trace: Vec<String>,
     },
     /// The host changed a consumer or its records of messages.
     Applied,
@@ -169,7 +172,11 @@ impl From<&Outcome> for OutcomeReport {
             Outcome::Reply(reply) => Self::Reply { reply: Payload(reply.clone()) },
             Outcome::Rejection(rejection) => Self::Rejection { rejection: Payload(rejection.clone()) },
             Outcome::Trapped(trap) => {
-                Self::Trapped { trap: trap_name(trap.kind), message: trap.message.clone() }
+                // The engine escapes the line breaks in a plugin's text, so only its own lines follow the message.
+                let mut lines = trap.message.lines();
+                let message = lines.next().unwrap_or_default().to_owned();
+                let trace = lines.map(|line| line.trim_start().to_owned()).collect();
+                Self::Trapped { trap: trap_name(trap.kind), message, trace }
             }
             Outcome::Range(_) => skipped("the range did not serve its routing key"),
             Outcome::Frozen => skipped("the group was frozen"),
@@ -206,7 +213,10 @@ impl Display for OutcomeReport {
         match self {
             Self::Reply { reply } => write!(out, "reply: {}", one_line(reply)),
             Self::Rejection { rejection } => write!(out, "rejected: {}", one_line(rejection)),
-            Self::Trapped { trap, message } => write!(out, "trapped ({trap}): {}", one_line(message)),
+            Self::Trapped { trap, message, trace } => {
+                write!(out, "trapped ({trap}): {}", one_line(message))?;
+                trace.iter().try_for_each(|line| write!(out, "\n    {}", one_line(line)))
+            }
             Self::Applied => out.write_str("applied"),
             Self::Skipped { message } => write!(out, "skipped: {message}"),
         }
@@ -268,7 +278,7 @@ impl From<&Call> for Effects {
         });
         Self {
             outcome: (&call.outcome).into(),
-            fuel: call.fuel,
+            fuel: call.fuel_used(),
             repeated: call.duplicate_of.is_some(),
             events: events.collect(),
             timers: call.timers.iter().map(|(&id, &at_ms)| TimerReport { id, at_ms }).collect(),

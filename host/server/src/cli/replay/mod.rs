@@ -19,7 +19,7 @@ use super::{
 };
 use bytes::Bytes;
 use call::OutcomeReport;
-use quorate_backup::replay::{self, Bisection, Comparison, ReplayContext, SearchMode, Span};
+use quorate_backup::replay::{self, Bisection, Comparison, ReplayContext, ReplayOptions, SearchMode, Span};
 use quorate_proto::reason;
 use report::{Line, QueryReport, Totals};
 
@@ -61,15 +61,19 @@ pub(super) async fn run(arguments: &ReplayArguments, output: Output) -> Result<E
     }
     let exit_on_closed_stdout =
         if matches!(mode, Mode::Compare { .. }) { Exit::Failed } else { Exit::Success };
-    let (options, progress, interrupted) =
-        (arguments.scratch.options(), progress(output), stop_on_signals()?);
+    // The entries that only lead up to the span, or to the queried state, are not profiled.
+    let first_profiled = if matches!(mode, Mode::Query(_)) { u64::MAX } else { span.after + 1 };
+    let diagnostics = arguments.profile.start(first_profiled)?;
+    let options = ReplayOptions { diagnostics: Some(diagnostics.clone()), ..arguments.scratch.options() };
+    let (progress, interrupted) = (progress(output), stop_on_signals()?);
     let work = move |context: &ReplayContext| execute(context, mode, span, output);
-    tokio::select! {
+    let result = tokio::select! {
         biased;
         result = replay::run(&archive, &history, &options, &progress, work) => result,
         () = interrupted.cancelled() => Err(Failure::new(reason::INTERRUPTED, "the replay was interrupted")),
         () = stdout_closed() => Ok(exit_on_closed_stdout),
-    }
+    };
+    arguments.profile.finish(&diagnostics, result, output)
 }
 
 fn execute(context: &ReplayContext, mode: Mode, span: Span, output: Output) -> Result<Exit, Failure> {

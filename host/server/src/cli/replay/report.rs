@@ -241,7 +241,7 @@ pub(super) struct QueryReport {
 
 impl QueryReport {
     pub(super) fn new(index: u64, call: &Call) -> Self {
-        Self { outcome: (&call.outcome).into(), index, fuel: call.fuel }
+        Self { outcome: (&call.outcome).into(), index, fuel: call.fuel_used() }
     }
 
     pub(super) fn exit(&self) -> Exit {

@@ -9,11 +9,13 @@ use super::{
     lines::read_text,
     local_plugin::{spinner, trial_engine_for},
     output::{Output, note},
+    profile::ProfileArguments,
 };
 use crate::quotes::quotes_remedy;
 use clap::{Args, value_parser};
 use indicatif::ProgressBar;
 use plugins::Loader;
+use quorate_machine::Diagnostics;
 use quorate_proto::reason;
 use quorate_script::simulation::{Config, Progress, Simulation, SimulationError};
 use report::{SimulationReport, printable_lines};
@@ -72,16 +74,19 @@ pub(crate) struct SimulateArguments {
     /// The maximum number of threads, which does not affect the result. [default: the number of cores]
     #[arg(long, value_name = "NUMBER")]
     jobs: Option<NonZeroUsize>,
+    #[command(flatten)]
+    profile: ProfileArguments,
 }
 
 /// Runs `quorate simulate`.
 pub(super) fn run(arguments: &SimulateArguments, output: Output) -> Result<(), Failure> {
     let directory = if arguments.path.is_dir() { &arguments.path } else { parent(&arguments.path) };
     let out = arguments.out.clone().unwrap_or_else(|| directory.join(FAILURE_FILE));
+    let diagnostics = arguments.profile.start(0)?;
     let spinner = spinner();
-    let result = simulate(arguments, directory, &out, &spinner, output);
+    let result = simulate(arguments, directory, &out, diagnostics.clone(), &spinner, output);
     spinner.finish_and_clear();
-    let mut report = result?;
+    let mut report = arguments.profile.finish(&diagnostics, result, output)?;
     let Some(failure) = &report.totals.failure else { return output.print(&report) };
     let saved = fs::write(&out, &failure.script);
     let remedy = match &saved {
@@ -100,6 +105,7 @@ fn simulate(
     arguments: &SimulateArguments,
     directory: &Path,
     out: &Path,
+    diagnostics: Diagnostics,
     spinner: &ProgressBar,
     output: Output,
 ) -> Result<SimulationReport, Failure> {
@@ -127,7 +133,7 @@ fn simulate(
         .or(thread::available_parallelism().ok())
         .min(NonZeroUsize::new(CONCURRENT_GROUPS_MAX / groups));
     let threads = threads.unwrap_or(NonZeroUsize::MIN);
-    let engine = trial_engine_for((groups * threads.get()).min(CONCURRENT_GROUPS_MAX))?;
+    let engine = trial_engine_for((groups * threads.get()).min(CONCURRENT_GROUPS_MAX), Some(diagnostics))?;
     application.plugins = loader.compile(&engine)?;
 
     let simulation = Simulation::new(application, config).map_err(failed)?;

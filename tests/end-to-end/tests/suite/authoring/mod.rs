@@ -10,3 +10,4 @@ mod new_plugin;
 mod saga;
 mod simulate;
 mod templates;
+mod traps;

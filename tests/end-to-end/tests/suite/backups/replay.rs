@@ -70,6 +70,7 @@ async fn archived_history_replays_without_cluster() {
     lists_the_original_answers(&fixture, "test/faulty", &faulty);
     lists_the_original_answers(&fixture, "test/count", &count);
     shows_effects_and_steps(&fixture, &pairs);
+    explains_traps_and_profiles(&fixture, &pairs);
     queries_past_states(&fixture, &pairs);
     bisects(&fixture, &pairs, &burst);
     compares_plugins(&fixture, index(&count[1]));
@@ -97,6 +98,19 @@ fn shows_effects_and_steps(fixture: &Fixture, pairs: &[Value]) {
     let stepped = fixture.run_with_input(&line, "query get flag\r\n\r\nq\r\n").stdout;
     assert_eq!(records(&stepped, "answer")[0]["reply"], "up");
     assert_eq!(records(&stepped, "call").len(), 2);
+}
+
+fn explains_traps_and_profiles(fixture: &Fixture, pairs: &[Value]) {
+    let text = fixture.ok("replay ARCHIVE test/faulty");
+    assert!(text.contains("oops\n    at ") && text.contains("\n    in apply\n"), "{text}");
+    // A replay also compares the digests that the cluster recorded.
+    assert_eq!(fixture.ok("replay ARCHIVE test/faulty --profile fuel.json"), text);
+
+    let span = format!("test/pairs --from {0} --to {0} --profile fuel.json", index(&pairs[1]));
+    let calls = replay(fixture, &span, "call");
+    let profile: Value =
+        fs::read_to_string(fixture.path("fuel.json")).expect("a file").parse().expect("JSON");
+    assert_eq!(profile["profiles"][0]["endValue"], calls[0]["fuel"], "only the selected entry is profiled");
 }
 
 fn queries_past_states(fixture: &Fixture, pairs: &[Value]) {
