@@ -7,6 +7,8 @@ mod apply;
 mod command;
 #[path = "../../../../../plugins/kv/src/expiry.rs"]
 mod expiry;
+#[path = "../../../../../plugins/kv/src/import.rs"]
+mod import;
 #[path = "../../../../../plugins/kv/src/keys.rs"]
 mod keys;
 #[path = "../../../../../plugins/kv/src/layout.rs"]
