@@ -28,6 +28,24 @@ export default machine({ rejections: { VIOLATED: "An invariant does not hold." }
       }
     }
   })
+  .query(
+    "chargeMatchesPrice",
+    {
+      args: {
+        added: z.array(z.object({ args: z.object({ item: z.string(), price: z.int() }) })),
+        orders: z.array(z.object({ key: z.string(), value: z.object({ item: z.string(), quantity: z.int() }) })),
+        charges: z.array(z.object({ json: z.object({ order: z.string(), amount: z.int() }) })),
+      },
+    },
+    (ctx, { added, orders, charges }) => {
+      for (const { order, amount } of charges.map(({ json }) => json)) {
+        const { item, quantity = 0 } = orders.find(({ key }) => key === order)?.value ?? {};
+        if (!added.some(({ args }) => args.item === item && args.price * quantity === amount)) {
+          throw ctx.reject("VIOLATED", `order ${order} was charged ${amount}, which is no price of ${quantity} units`);
+        }
+      }
+    },
+  )
   .query("everyOrderEnds", { args: { orders, reservations } }, (ctx, { orders, reservations }) => {
     const reserved = new Set(reservations.map(({ key }) => key));
     for (const { key, value } of orders.filter(({ value }) => !value.review)) {

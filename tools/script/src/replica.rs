@@ -188,17 +188,17 @@ impl ScriptReplica {
         Ok(result.activation.and_then(|record| record.failure.clone()))
     }
 
-    /// Runs a command on a temporary instance, and returns whether it sends messages. Returns `false` for a memory
-    /// machine, whose state such an instance lacks.
-    pub(crate) fn would_send(
+    /// Runs a command on a temporary instance, as if it were the next entry, and discards its effects. Returns `None`
+    /// for a memory machine, whose state such an instance lacks.
+    pub(crate) fn try_command(
         &self,
         GroupSetup { subject, partitioning, .. }: &GroupSetup,
         command: &Bytes,
         key: &Bytes,
-        caller: &Caller,
-    ) -> Result<bool, HostFault> {
+        caller: Option<&Caller>,
+    ) -> Result<Option<Call>, HostFault> {
         if subject.plugin.kind() == MachineKind::Memory {
-            return Ok(false);
+            return Ok(None);
         }
         let mut instance = subject.plugin.start(&self.inner.start.group, &subject.limits)?;
         if partitioning.is_some() {
@@ -207,10 +207,11 @@ impl ScriptReplica {
         if partitioning.is_some() || !key.is_empty() {
             instance.set_route(&Route::to(key.clone()));
         }
-        instance.set_caller(Some(caller));
-        let position = Position { index: self.inner.index() + 1, ordinal: 0, time_ms: self.time_ms };
+        instance.set_caller(caller);
+        let position =
+            Position { index: self.inner.index() + 1, ordinal: 0, time_ms: self.time_ms.saturating_add(1) };
         let store = Overlay::new(self.inner.disk.state.view()?, &subject.limits);
-        Ok(!instance.apply(position, command, store)?.0.messages.is_empty())
+        Ok(Some(instance.apply(position, command, store)?.0))
     }
 
     /// Runs a query.

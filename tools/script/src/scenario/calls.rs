@@ -2,11 +2,11 @@
 
 use super::{Scenario, StepError, ViolationKind, description_of, parse};
 use crate::Expected;
-use crate::script::{NULL_KEY, RESULT_KEY, TypedCall};
+use crate::script::{NULL_KEY, RESULT_KEY, TypedCall, UserTable};
 use bytes::Bytes;
 use quorate_replica::ports::{Call, Outcome};
 use quorate_replica::{Command, ReplicaFault};
-use quorate_schema::{CALLER_KEY, MethodKind, request::routing_key};
+use quorate_schema::{CALLER_KEY, Description, MethodKind, request::routing_key};
 use quorate_types::{Caller, Route};
 use serde_json::{Value, json};
 
@@ -14,8 +14,8 @@ pub(crate) struct SuccessfulCall {
     pub(crate) group: usize,
     /// An object with `method`, `args`, `result`, `time_ms`, and an end user's subject as `user`.
     pub(crate) record: Value,
-    /// The call as it was written, if its result has a name.
-    pub(crate) named: Option<TypedCall>,
+    /// The name by which later calls refer to the result.
+    pub(crate) name: Option<String>,
 }
 
 struct Request<'a> {
@@ -75,27 +75,55 @@ impl Scenario<'_> {
         })?;
         let mut requests = Vec::new();
         for call in calls {
-            let Some(args) = call.args.as_ref().map_or(Some(json!({})), |args| self.resolve(&args.0)) else {
-                continue;
-            };
-            let bytes = Bytes::from(format!(r#"{{"method":{},"args":{args}}}"#, json!(call.method)));
-            let key = routing_key(description, &bytes).filter(|key| !key.is_empty()).map(Bytes::from);
-            let is_query =
-                description.method(&call.method).is_some_and(|method| method.kind == MethodKind::Query);
-            requests.push(Request { is_query, source: Some(call), ..self.route(group, bytes, key)? });
+            let args = call.args.as_ref().map_or(Some(json!({})), |args| self.resolve(&args.0));
+            if let Some(args) = args {
+                let request = self.typed_request(group, description, &call.method, &args)?;
+                requests.push(Request { source: Some(call), ..request });
+            }
         }
         let results = self.send(group, &requests)?;
         // Otherwise the step's assertions decide which outcomes are failures.
         if expected.outcomes.is_none() {
             for (source, call) in requests.iter().filter_map(|request| request.source).zip(&results) {
-                let result = match &call.outcome {
-                    Outcome::Reply(reply) if reply != "null" => String::from_utf8_lossy(reply).into_owned(),
-                    _ => String::new(),
-                };
-                self.observe(&format!("{name}.{}", source.method), call, result)?;
+                self.observe(&format!("{name}.{}", source.method), call, "")?;
             }
         }
         Ok(results)
+    }
+
+    /// Whether a typed command would be rejected if it were the next step. Nothing changes. `args` and `user` are as a
+    /// step has them.
+    pub(crate) fn would_reject(
+        &mut self,
+        group: usize,
+        method: &str,
+        args: &Value,
+        user: Option<&Value>,
+    ) -> Result<bool, ReplicaFault> {
+        let (setup, layout) = (self.groups.setup(group).clone(), self.layout(group)?);
+        let Some((description, args)) = description_of(&layout).zip(self.resolve(args)) else {
+            return Ok(true);
+        };
+        self.user = user.and_then(|user| UserTable::caller_of(user, setup.info.name.tenant()));
+        let Request { bytes, key, range, .. } = self.typed_request(group, description, method, &args)?;
+        let caller = self.user.take().or_else(|| self.caller.clone());
+        let replica = &self.groups.group(group).ranges()[range];
+        let tried = replica.try_command(&setup, &bytes, &key.unwrap_or_default(), caller.as_ref());
+        let call = tried.map_err(|fault| ReplicaFault::Host { operation: "trying a command", fault })?;
+        Ok(call.is_some_and(|call| matches!(call.outcome, Outcome::Rejection(_))))
+    }
+
+    fn typed_request(
+        &mut self,
+        group: usize,
+        description: &Description,
+        method: &str,
+        args: &Value,
+    ) -> Result<Request<'static>, ReplicaFault> {
+        let bytes = Bytes::from(format!(r#"{{"method":{},"args":{args}}}"#, json!(method)));
+        let key = routing_key(description, &bytes).filter(|key| !key.is_empty()).map(Bytes::from);
+        let is_query = description.method(method).is_some_and(|method| method.kind == MethodKind::Query);
+        Ok(Request { is_query, ..self.route(group, bytes, key)? })
     }
 
     fn route(
@@ -146,8 +174,7 @@ impl Scenario<'_> {
     }
 
     fn record(&mut self, group: usize, request: &Request<'_>, call: &Call) {
-        let named = request.source.filter(|source| source.name.is_some());
-        if (named.is_some() || !self.script.invariants.is_empty())
+        if (request.source.is_some() || !self.script.invariants.is_empty())
             && let Outcome::Reply(reply) = &call.outcome
             && let mut record @ Value::Object(_) = parse(&request.bytes)
         {
@@ -156,7 +183,8 @@ impl Scenario<'_> {
             if let Some(user) = self.step_caller().filter(Caller::is_user) {
                 record["user"] = user.name().splitn(3, ':').last().into();
             }
-            self.calls.push(SuccessfulCall { group, record, named: named.cloned() });
+            let name = request.source.and_then(|source| source.name.clone());
+            self.calls.push(SuccessfulCall { group, record, name });
         }
     }
 
@@ -164,8 +192,7 @@ impl Scenario<'_> {
     pub(crate) fn resolve(&self, value: &Value) -> Option<Value> {
         if let Some(reference) = value[RESULT_KEY].as_str() {
             let (name, pointer) = reference.split_at(reference.find('/').unwrap_or(reference.len()));
-            let has_name = |call: &TypedCall| call.name.as_deref() == Some(name);
-            let call = self.calls.iter().rfind(|call| call.named.as_ref().is_some_and(has_name))?;
+            let call = self.calls.iter().rfind(|call| call.name.as_deref() == Some(name))?;
             return call.record["result"].pointer(pointer).cloned();
         }
         match value {

@@ -1,6 +1,6 @@
 //! Advances single messages, in the ways that `docs/messages.md` and `docs/endpoints.md` permit.
 
-use super::{Observation, Scenario, StepError, ViolationKind, parse};
+use super::{Scenario, StepError, ViolationKind, parse};
 use crate::Message;
 use crate::script::{Fate, Response, parse_request};
 use bytes::Bytes;
@@ -10,10 +10,10 @@ use serde_json::json;
 use std::{collections::BTreeSet, slice};
 
 /// The sending group, the origin and the number.
-pub(super) type MessageId = (usize, Bytes, u64);
+pub(crate) type MessageId = (usize, Bytes, u64);
 
 impl Message {
-    fn id(&self) -> MessageId {
+    pub(crate) fn id(&self) -> MessageId {
         (self.sender, self.pending.sent.origin.clone(), self.pending.number)
     }
 
@@ -88,8 +88,7 @@ impl<'a> Scenario<'a> {
     }
 
     fn inject(&mut self, message: &Message, kind: OutcomeKind) -> MessageOutcome {
-        let (subject, outcome) = (message.subject(), kind.name().to_owned());
-        self.observations.push(Observation { subject, outcome, detail: String::new() });
+        self.note(message.subject(), kind.name(), String::new());
         MessageOutcome { kind: kind.into(), payload: Bytes::new() }
     }
 
@@ -107,9 +106,10 @@ impl<'a> Scenario<'a> {
         if is_outbox_full {
             let caller = Caller::group(&self.groups.setup(message.sender).info.name);
             let setup = self.groups.setup(receiver).clone();
-            let sends =
-                self.groups.owner(receiver, &sent.key).would_send(&setup, &sent.command, &sent.key, &caller);
-            if sends.map_err(|fault| ReplicaFault::Host { operation: "trying a message", fault })? {
+            let replica = self.groups.owner(receiver, &sent.key);
+            let tried = replica.try_command(&setup, &sent.command, &sent.key, Some(&caller));
+            let call = tried.map_err(|fault| ReplicaFault::Host { operation: "trying a message", fault })?;
+            if call.is_some_and(|call| !call.messages.is_empty()) {
                 return Ok(self.inject(message, OutcomeKind::Refused));
             }
         }
@@ -118,9 +118,9 @@ impl<'a> Scenario<'a> {
         let request = parse(&sent.command);
         match request["method"].as_str() {
             Some(method) => {
-                self.observe(&format!("{name}.{method}"), &call, format!("for {}", request["args"]))?;
+                self.observe(&format!("{name}.{method}"), &call, &format!("for {}", request["args"]))?;
             }
-            None => self.observe(name, &call, format!("for {}", sent.command.escape_ascii()))?,
+            None => self.observe(name, &call, &format!("for {}", sent.command.escape_ascii()))?,
         }
         Ok(outcome)
     }
@@ -159,7 +159,7 @@ impl<'a> Scenario<'a> {
         let mut request = parse_request(&message.pending.sent.command);
         let parts = ["method", "path", "body"].map(|part| request[part].as_str().unwrap_or_default());
         let (outcome, detail) = (response.status.to_string(), format!("for {}", parts.join(" ")));
-        self.observations.push(Observation { subject: message.subject(), outcome, detail });
+        self.note(message.subject(), &outcome, detail);
         request["status"] = response.status.into();
         self.requests.entry(name.to_owned()).or_default().push(request);
         MessageOutcome { kind: OutcomeKind::Reply.into(), payload: response.reply }

@@ -1,6 +1,7 @@
 //! Holds the state of one case or seed: its groups, and what their clients and endpoints have seen.
 
 mod calls;
+mod changes;
 mod invariants;
 mod messages;
 mod tables;
@@ -8,6 +9,7 @@ mod timers;
 mod violation;
 
 pub(crate) use calls::SuccessfulCall;
+pub(crate) use changes::{ChangedRow, SeenStores};
 pub(crate) use tables::{Layouts, description_of};
 pub(crate) use violation::StepError;
 pub use violation::{Violation, ViolationKind};
@@ -31,8 +33,9 @@ pub(crate) struct Observation {
     pub(crate) subject: String,
     /// [`OK`], a rejection's code, an HTTP status, or the name of another outcome.
     pub(crate) outcome: String,
-    /// The input or result, where the step does not show it.
+    /// The result or the message of a rejection, and the input if the step does not show it.
     pub(crate) detail: String,
+    pub(crate) time_ms: u64,
 }
 
 pub(crate) struct Scenario<'a> {
@@ -47,7 +50,7 @@ pub(crate) struct Scenario<'a> {
     /// The successful typed calls of clients, in order.
     pub(crate) calls: Vec<SuccessfulCall>,
     /// The emitted events, each with its group.
-    events: Vec<(usize, Event)>,
+    pub(crate) events: Vec<(usize, Event)>,
     /// The requests that each endpoint has executed.
     requests: BTreeMap<String, Vec<Value>>,
     /// The first outcome for each endpoint and idempotency key that a plugin has chosen.
@@ -142,17 +145,31 @@ impl<'a> Scenario<'a> {
         }
     }
 
+    fn note(&mut self, subject: String, outcome: &str, detail: String) {
+        let time_ms = self.groups.time_ms();
+        self.observations.push(Observation { subject, outcome: outcome.to_owned(), detail, time_ms });
+    }
+
     /// Records the outcome of a call, and fails if it trapped.
-    fn observe(&mut self, subject: &str, call: &Call, detail: String) -> Result<(), StepError> {
-        let outcome = match &call.outcome {
-            Outcome::Reply(_) => OK.to_owned(),
-            Outcome::Rejection(rejection) => {
-                parse(rejection)["code"].as_str().unwrap_or("rejected").to_owned()
+    fn observe(&mut self, subject: &str, call: &Call, input: &str) -> Result<(), StepError> {
+        let rejection =
+            if let Outcome::Rejection(bytes) = &call.outcome { parse(bytes) } else { Value::Null };
+        let (outcome, result) = match &call.outcome {
+            Outcome::Reply(reply) => {
+                (OK, (reply != "null").then(|| String::from_utf8_lossy(reply).into_owned()))
             }
-            Outcome::Trapped(_) => "trapped".to_owned(),
-            _ => "not run".to_owned(),
+            Outcome::Rejection(_) => (
+                rejection["code"].as_str().unwrap_or("rejected"),
+                rejection["message"].as_str().map(|message| format!("({message})")),
+            ),
+            Outcome::Trapped(_) => ("trapped", None),
+            _ => ("not run", None),
         };
-        self.observations.push(Observation { subject: subject.to_owned(), outcome, detail });
+        self.note(
+            subject.to_owned(),
+            outcome,
+            format!("{} {input}", result.unwrap_or_default()).trim().to_owned(),
+        );
         if let Outcome::Trapped(trap) = &call.outcome {
             let message = format!("{subject} trapped: {trap}{}", format_logs(&call.logs));
             return Err(ViolationKind::Trap.error(subject, message));
@@ -162,7 +179,7 @@ impl<'a> Scenario<'a> {
 }
 
 /// Returns `null` unless the bytes are JSON.
-fn parse(bytes: &[u8]) -> Value {
+pub(crate) fn parse(bytes: &[u8]) -> Value {
     serde_json::from_slice(bytes).unwrap_or_default()
 }
 

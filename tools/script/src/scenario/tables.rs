@@ -43,9 +43,31 @@ pub(crate) fn description_of(layout: &SharedLayout) -> Option<&Description> {
     if let Some(Layout::Typed(description)) = &**layout { Some(description) } else { None }
 }
 
-struct RangeStore {
-    pairs: BTreeMap<Bytes, Bytes>,
-    range: Arc<RangeState>,
+pub(super) struct RangeStore {
+    pub(super) pairs: BTreeMap<Bytes, Bytes>,
+    pub(super) range: Arc<RangeState>,
+}
+
+impl RangeStore {
+    /// Returns the rows of a table, as objects with `routing_key`, `key` and `value`.
+    pub(super) fn rows(&self, layout: &Layout, table: &str) -> Result<Vec<Value>, BrowseError> {
+        let selection = Selection { table: table.to_owned(), ..Selection::default() };
+        let (mut rows, mut cursor) = (Vec::new(), None);
+        loop {
+            let page = layout.scan(self, &selection, cursor.as_ref(), usize::MAX)?;
+            rows.extend(page.rows.into_iter().map(|row| {
+                Value::from_iter([
+                    ("routing_key", String::from_utf8_lossy(&row.routing_key.unwrap_or_default()).into()),
+                    ("key", parse(row.key.as_bytes())),
+                    ("value", parse(row.value.as_bytes())),
+                ])
+            }));
+            cursor = page.next.filter(|next| self.range.bounds.ends_above(&next.position));
+            if cursor.is_none() {
+                return Ok(rows);
+            }
+        }
+    }
 }
 
 impl Store for RangeStore {
@@ -83,7 +105,7 @@ impl Scenario<'_> {
         self.script.layouts.get(&self.groups.setup(group).subject)
     }
 
-    /// Returns the rows of a table in one range, as objects with `routing_key`, `key` and `value`.
+    /// Returns the [rows](RangeStore::rows) of a table in one range.
     pub(super) fn rows(&mut self, group: usize, range: usize, table: &str) -> Result<Vec<Value>, StepError> {
         let (name, layout) = (self.name(group), self.layout(group)?);
         let unreadable =
@@ -92,29 +114,9 @@ impl Scenario<'_> {
             (*layout).as_ref().ok_or_else(|| unreadable("only typed plugins and `kv` have tables"))?;
         let replica = &self.groups.group(group).ranges()[range];
         let store = RangeStore { pairs: replica.pairs(), range: replica.range() };
-        let selection = Selection { table: table.to_owned(), ..Selection::default() };
-        let (mut rows, mut cursor) = (Vec::new(), None);
-        loop {
-            let page =
-                layout.scan(&store, &selection, cursor.as_ref(), usize::MAX).map_err(
-                    |error| match error {
-                        BrowseError::NotFound(_) => unreadable("the plugin has no such table"),
-                        BrowseError::Invalid { detail, .. } | BrowseError::Store(detail) => {
-                            unreadable(&detail)
-                        }
-                    },
-                )?;
-            rows.extend(page.rows.into_iter().map(|row| {
-                Value::from_iter([
-                    ("routing_key", String::from_utf8_lossy(&row.routing_key.unwrap_or_default()).into()),
-                    ("key", parse(row.key.as_bytes())),
-                    ("value", parse(row.value.as_bytes())),
-                ])
-            }));
-            cursor = page.next.filter(|next| store.range.bounds.ends_above(&next.position));
-            if cursor.is_none() {
-                return Ok(rows);
-            }
-        }
+        store.rows(layout, table).map_err(|error| match error {
+            BrowseError::NotFound(_) => unreadable("the plugin has no such table"),
+            BrowseError::Invalid { detail, .. } | BrowseError::Store(detail) => unreadable(&detail),
+        })
     }
 }

@@ -1,8 +1,9 @@
 //! Advances the clock, fires timers, and lets the groups finish their work.
 
-use super::{OK, Observation, Scenario, StepError, ViolationKind, describe_failure, description_of};
+use super::{OK, Scenario, StepError, ViolationKind, describe_failure, description_of};
 use crate::{Message, script::Fate};
 use quorate_replica::ports::Outcome;
+use quorate_schema::browse::SCHEDULED;
 use serde_json::Value;
 
 /// The number of times that one step fires timers on time. After that they are increasingly late, so that a periodic
@@ -124,12 +125,12 @@ impl Scenario<'_> {
                 .any(|other| other["key"] == row["key"] && other["routing_key"] == row["routing_key"])
             {
                 let (subject, detail) = describe_call(name, row);
-                self.observations.push(Observation { subject, outcome: OK.to_owned(), detail });
+                self.note(subject, OK, detail);
             }
         }
         for call in calls.iter().filter(|call| !matches!(call.outcome, Outcome::Reply(_))) {
             self.timer_rejections.insert(group, describe_failure(call));
-            self.observe(&format!("{name} (timer)"), call, String::new())?;
+            self.observe(&format!("{name} (timer)"), call, "")?;
         }
         Ok(())
     }
@@ -145,7 +146,7 @@ impl Scenario<'_> {
         if description_of(&layout).is_none() {
             return Ok(Vec::new());
         }
-        let mut rows = self.rows(group, range, "_scheduled")?;
+        let mut rows = self.rows(group, range, SCHEDULED)?;
         rows.retain(|row| row["value"]["attempts"].as_u64() >= Some(attempts_min));
         Ok(rows)
     }

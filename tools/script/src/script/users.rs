@@ -17,10 +17,9 @@ pub(crate) enum UserTable {
 }
 
 impl UserTable {
-    /// Returns the name that plugins see for the `user` of a step, unless that is invalid.
-    pub(crate) fn name_of(table: &Value) -> Option<String> {
-        // The name does not depend on the tenant.
-        Some(Self::deserialize(table).ok()?.into_caller("").ok()?.name().to_owned())
+    /// Returns the caller that plugins see for the `user` of a step, unless that is invalid.
+    pub(crate) fn caller_of(table: &Value, tenant: &str) -> Option<Caller> {
+        Self::deserialize(table).ok()?.into_caller(tenant).ok()
     }
 
     pub(super) fn into_caller(self, tenant: &str) -> Result<Caller, String> {

@@ -36,6 +36,8 @@ pub struct Config {
     pub upgrade_from: Option<PathBuf>,
     calls: Option<u64>,
     settle_ms: Option<u64>,
+    /// Whether numbers and times without declared bounds reach the limits of their types.
+    pub(super) extremes: bool,
     pub(super) callers: Vec<Json>,
     users: Option<Vec<Json>>,
     pub(super) values: BTreeMap<String, Vec<Json>>,

@@ -1,27 +1,32 @@
 //! Chooses the steps of a seed. Each choice depends on the state that the earlier steps have produced.
 
-use super::values::{Target, Values};
-use super::{Choose, Simulation, SimulationError, config::Fault, run::Run, workload::allows};
-use crate::{
-    scenario::description_of,
-    script::{Fate, UserTable},
+use super::{
+    Choose, Simulation, SimulationError, calls::Clients, config::Fault, facts::Fact, moments, run::Run,
 };
+use crate::{Message, scenario::description_of, script::Fate};
 use quorate_replica::Random;
-use quorate_schema::Shape;
-use quorate_types::{Caller, MachineKind, ROUTING_KEY_BYTES_MAX};
+use quorate_types::{MachineKind, ROUTING_KEY_BYTES_MAX};
 use serde_json::{Value, json};
+use std::rc::Rc;
 
-const BATCH_CALLS_MAX: u64 = 6;
 const RANGES_MAX: usize = 4;
 /// Each seed multiplies each weight by up to this much, and disables some faults. Runs that differ in their mix reach
 /// more states than runs with one average mix.
 const WEIGHT_FACTOR_MAX: u64 = 4;
 /// The times that pass regardless of timers, for plugins that compare deadlines in their commands.
 const IDLE_MS: [u64; 4] = [100, 1_000, 60_000, 3_600_000];
+/// For one in this many steps of messages, calls about the message come just before or just after it.
+const RACE_RARITY: u64 = 6;
+/// The longest time by which a call precedes the moment that it is aimed at, as a last-minute bid does.
+const LEAD_MS_MAX: i128 = 60_000;
 
 #[derive(Clone, Copy)]
 enum Choice {
     Call,
+    /// Makes calls about something that has just happened.
+    Follow,
+    /// Waits for a moment at which the state may change, and makes calls about it.
+    Aim,
     Complete,
     /// Lets the callbacks run.
     Tick,
@@ -32,8 +37,10 @@ enum Choice {
     Fault(Fault),
 }
 
-const WEIGHTS: [(Choice, u64); 13] = [
-    (Choice::Call, 80),
+const WEIGHTS: [(Choice, u64); 15] = [
+    (Choice::Call, 40),
+    (Choice::Follow, 40),
+    (Choice::Aim, 24),
     (Choice::Complete, 100),
     (Choice::Tick, 30),
     (Choice::Wait, 10),
@@ -52,12 +59,7 @@ struct Generator<'a> {
     simulation: &'a Simulation,
     run: Run<'a>,
     random: Random,
-    values: Values<'a>,
-    /// The groups and names of the methods, with their weights in this seed.
-    methods: Vec<((usize, &'a str), u64)>,
-    /// The routing keys that calls and messages have used, each with its group.
-    keys: Vec<(usize, String)>,
-    calls: u64,
+    clients: Clients<'a>,
 }
 
 impl Simulation {
@@ -76,7 +78,7 @@ impl Simulation {
         let mut random = Random::new(seed);
         let choices = WEIGHTS.map(|(choice, weight)| {
             let factor = match choice {
-                Choice::Fault(_) if random.one_in(4) => 0,
+                Choice::Aim | Choice::Fault(_) if random.one_in(4) => 0,
                 Choice::Fault(fault) => self.config.faults.get(&fault).copied().unwrap_or(1),
                 _ => 1,
             };
@@ -87,17 +89,16 @@ impl Simulation {
         });
         let methods = methods.collect();
         let calls_before_upgrade = random.below(self.config.calls());
-        let values = Values::new(self, random.below(u64::MAX));
+        let clients = Clients::new(self, methods, random.below(u64::MAX));
         let mut run = Run::new(self, &upgrades)?;
         self.config.setup_steps().try_for_each(|step| run.step(step.clone()))?;
-        let mut generator =
-            Generator { simulation: self, run, random, values, methods, keys: Vec::new(), calls: 0 };
+        let mut generator = Generator { simulation: self, run, random, clients };
         if let Some(step) = generator.step(Choice::Caller)? {
             generator.run.step(step)?;
         }
         let mut must_upgrade = false;
-        while generator.calls < self.config.calls() && generator.run.violation.is_none() {
-            must_upgrade |= generator.calls >= calls_before_upgrade;
+        while generator.clients.calls < self.config.calls() && generator.run.violation.is_none() {
+            must_upgrade |= generator.clients.calls >= calls_before_upgrade;
             let step = match generator.random.pick_weighted(&choices).unwrap_or(Choice::Call) {
                 _ if must_upgrade && !upgrades.is_empty() && generator.random.one_in(8) => {
                     Some(upgrades.remove(generator.random.below_usize(upgrades.len())))
@@ -122,14 +123,20 @@ impl Simulation {
 }
 
 impl Generator<'_> {
-    /// Returns `None` if the choice is impossible or pointless now.
+    /// Returns `None` if the choice is impossible or pointless now. It runs the steps that lead up to the returned one.
     fn step(&mut self, choice: Choice) -> Result<Option<Value>, SimulationError> {
         let Simulation { config, script, .. } = self.simulation;
         let (delay_ms, next_timer_ms) =
             (self.run.scenario.timer_delay_ms(), self.run.scenario.groups.next_timer_ms());
         Ok(match choice {
-            Choice::Call => self.batch()?,
-            Choice::Complete => self.message(Fate::Complete),
+            Choice::Call => self.calls(None)?,
+            Choice::Follow => {
+                self.clients.facts.update(self.simulation, &mut self.run.scenario)?;
+                let fact = self.clients.facts.pick_latest(&mut self.random);
+                self.calls(fact)?
+            }
+            Choice::Aim => self.aim()?,
+            Choice::Complete => self.message(Fate::Complete)?,
             Choice::Tick => next_timer_ms.filter(|wait_ms| *wait_ms <= delay_ms).map(|_| {
                 // A single delay stops between the dispatch of a call and its execution.
                 json!({"run-ms": if self.random.one_in(4) { delay_ms } else { 3 * delay_ms }})
@@ -138,9 +145,9 @@ impl Generator<'_> {
             Choice::Caller => self.random.pick(&config.callers).map(|caller| json!({"caller": caller.0})),
             Choice::Check => (!script.invariants.is_empty()).then(|| json!({"check": true})),
             Choice::Settle => Some(json!({"settle-ms": config.settle_ms()})),
-            Choice::Fault(Fault::LateAnswer) => self.message(Fate::Receive),
-            Choice::Fault(Fault::Unknown) => self.message(Fate::Abandon),
-            Choice::Fault(Fault::FullOutbox) => self.message(Fate::Refuse),
+            Choice::Fault(Fault::LateAnswer) => self.message(Fate::Receive)?,
+            Choice::Fault(Fault::Unknown) => self.unknown()?,
+            Choice::Fault(Fault::FullOutbox) => self.message(Fate::Refuse)?,
             Choice::Fault(Fault::LateTimer) => match next_timer_ms {
                 Some(0) => self.key().map(|(group, key)| self.in_group(group, "fire", key.into())),
                 Some(_) => Some(json!({"stall-ms": self.wait_ms()})),
@@ -161,7 +168,7 @@ impl Generator<'_> {
     }
 
     fn key(&mut self) -> Option<(usize, String)> {
-        self.random.pick(&self.keys).filter(|(_, key)| key.len() <= ROUTING_KEY_BYTES_MAX).cloned()
+        self.random.pick(&self.clients.keys).filter(|(_, key)| key.len() <= ROUTING_KEY_BYTES_MAX).cloned()
     }
 
     fn wait_ms(&mut self) -> u64 {
@@ -174,65 +181,78 @@ impl Generator<'_> {
         wait_ms.min(self.simulation.config.settle_ms())
     }
 
-    fn batch(&mut self) -> Result<Option<Value>, SimulationError> {
-        let scenario = &self.run.scenario;
-        let layouts = (0..self.simulation.script.groups.len()).map(|group| scenario.layout(group));
-        let layouts = layouts.collect::<Result<Vec<_>, _>>()?;
-        let available = self.methods.iter().filter_map(|&((group, name), weight)| {
-            let description = description_of(&layouts[group])?;
-            Some(((group, description, description.method(name)?), weight))
-        });
-        let mut available: Vec<_> = available.collect();
-        let Some((group, _, picked)) = self.random.pick_weighted(&available) else { return Ok(None) };
-        let (role, user_role) = (scenario.caller.as_ref().map(Caller::role), Some(Caller::USER_ROLE));
-        let is_for_user = allows(picked, user_role) && (!allows(picked, role) || self.random.one_in(2));
-        let user =
-            if is_for_user { self.random.pick(&self.simulation.config.users()).cloned() } else { None };
-        let role = if user.is_some() { user_role } else { role };
-        // A batch has one caller. The picked method always stays, because `weights` can request a forbidden one.
-        available.retain(|((other, _, method), _)| {
-            *other == group && (method.name == picked.name || allows(method, role))
-        });
-        self.values.collect(&scenario.calls);
-        let size = if self.random.one_in(2) { 1 } else { 1 + self.random.below(BATCH_CALLS_MAX) };
-        let mut calls = Vec::new();
-        for _ in 0..size.min(self.simulation.config.calls() - self.calls) {
-            let Some((_, description, method)) = self.random.pick_weighted(&available) else { break };
-            let args = self.values.arguments(&Target {
-                group,
-                description,
-                method,
-                time_ms: scenario.groups.time_ms(),
-            });
-            let key = match &method.routing_key {
-                Some(field) => scenario.resolve(&args[field]),
-                None => user
-                    .as_ref()
-                    .filter(|_| method.route_by_caller)
-                    .and_then(UserTable::name_of)
-                    .map(Value::from),
-            };
-            self.keys.push((group, key.as_ref().and_then(Value::as_str).unwrap_or_default().to_owned()));
-            self.calls += 1;
-            let mut call = Value::from_iter([("method", method.name.as_str().into()), ("args", args)]);
-            if method.result.shape != Shape::Null {
-                call["as"] = format!("{}-{}", method.name, self.calls).into();
-            }
-            calls.push(call);
+    fn calls(&mut self, focus: Option<Rc<Fact>>) -> Result<Option<Value>, SimulationError> {
+        if self.run.violation.is_some() {
+            return Ok(None);
         }
-        let calls = if calls.len() == 1 { calls.remove(0) } else { calls.into() };
-        let mut step = self.in_group(group, "call", calls);
-        if let Some(user) = user {
-            step["user"] = user;
+        self.clients.step(&mut self.run.scenario, focus)
+    }
+
+    fn aim(&mut self) -> Result<Option<Value>, SimulationError> {
+        let scenario = &mut self.run.scenario;
+        self.clients.facts.update(self.simulation, scenario)?;
+        // An entry of commands advances the clock before they run.
+        let next_ms = scenario.groups.time_ms().saturating_add(1);
+        let window_ms = next_ms..=next_ms.saturating_add(self.simulation.config.settle_ms());
+        let Some((moment_ms, fact)) = moments::pick(&self.clients.facts, &window_ms, &mut self.random) else {
+            return Ok(None);
+        };
+        let offset_ms = match self.random.below(8) {
+            0 => -self.random.magnitude(LEAD_MS_MAX),
+            1 => -1,
+            // A scheduled call is dispatched at its due time, and runs one delay later.
+            2 => 1,
+            3 => i128::from(scenario.timer_delay_ms()) + 1,
+            _ => 0,
+        };
+        if let Ok(wait_ms @ 1..) = u64::try_from(i128::from(moment_ms - next_ms) + offset_ms) {
+            self.run.step(json!({"run-ms": wait_ms}))?;
         }
+        self.calls(Some(fact))
+    }
+
+    fn unknown(&mut self) -> Result<Option<Value>, SimulationError> {
+        // A plugin most often mishandles a message that has run, and few stay received for long.
+        if self.random.one_in(2)
+            && let Some((message, step)) = self.pick_message(Fate::Receive, None)
+        {
+            self.run.step(step)?;
+            return Ok(self.pick_message(Fate::Abandon, Some(&message)).map(|(_, step)| step));
+        }
+        self.message(Fate::Abandon)
+    }
+
+    fn message(&mut self, fate: Fate) -> Result<Option<Value>, SimulationError> {
+        let Some((message, step)) = self.pick_message(fate, None) else { return Ok(None) };
+        let (groups, sent) = (&self.run.scenario.groups, &message.pending.sent);
+        let receiver =
+            groups.receiver_name(message.sender, sent).and_then(|_| groups.receiver(&message).ok());
+        self.clients
+            .keys
+            .extend(receiver.map(|group| (group, String::from_utf8_lossy(&sent.key).into_owned())));
+        if !self.random.one_in(RACE_RARITY) {
+            return Ok(Some(step));
+        }
+        let group = receiver.filter(|_| self.random.one_in(2)).unwrap_or(message.sender);
+        let fact = Some(self.clients.facts.learn_message(&message, group, groups.time_ms()));
+        if self.random.one_in(2) {
+            self.run.step(step)?;
+            return self.calls(fact);
+        }
+        // The step still selects its message, because those that the calls send are newer.
+        self.calls(fact)?.into_iter().try_for_each(|calls| self.run.step(calls))?;
         Ok(Some(step))
     }
 
-    fn message(&mut self, fate: Fate) -> Option<Value> {
+    /// Returns `wanted` or any message, if it can have this fate now, and the step that gives it that fate.
+    fn pick_message(&mut self, fate: Fate, wanted: Option<&Message>) -> Option<(Message, Value)> {
         let scenario = &self.run.scenario;
         let senders = 0..self.simulation.script.groups.len();
         let eligible: Vec<_> = senders.flat_map(|sender| scenario.eligible(sender, fate)).collect();
-        let index = self.random.below_usize(eligible.len());
+        let index = match wanted {
+            Some(wanted) => eligible.iter().position(|message| message.id() == wanted.id())?,
+            None => self.random.below_usize(eligible.len()),
+        };
         let message = eligible.get(index)?;
         let sent = &message.pending.sent;
         let origin = str::from_utf8(&sent.origin).ok();
@@ -258,12 +278,7 @@ impl Generator<'_> {
         {
             step["response"] = response.literal.clone();
         }
-        if scenario.groups.receiver_name(message.sender, sent).is_some()
-            && let Ok(receiver) = scenario.groups.receiver(message)
-        {
-            self.keys.push((receiver, String::from_utf8_lossy(&sent.key).into_owned()));
-        }
-        Some(step)
+        Some((message.clone(), step))
     }
 
     fn reshard(&mut self) -> Result<Option<Value>, SimulationError> {

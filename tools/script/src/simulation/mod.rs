@@ -3,9 +3,14 @@
 //! A step is generated as the table that a script would contain, and goes through the script's parser and runner. A
 //! saved failure therefore behaves in `quorate plugin test` as it did here.
 
+mod calls;
+mod choose;
 mod config;
+mod facts;
 mod format;
 mod generator;
+mod moments;
+mod numbers;
 mod report;
 mod run;
 mod search;
@@ -13,17 +18,20 @@ mod shrink;
 #[cfg(test)]
 mod tests;
 mod texts;
+mod trace;
 mod values;
 mod workload;
 
 pub use config::Config;
-pub use report::{Counterexample, Report, TraceStep};
+pub use report::{Counterexample, Report};
 pub use search::Progress;
+pub use trace::{TraceRow, TraceStep};
 
 use crate::scenario::{OK, StepError};
 use crate::script::{CHECKER_GROUP, ScriptFile};
 use crate::{PluginPath, PluginUnderTest, Script, ScriptError};
-use quorate_replica::{Random, ReplicaFault, ports::GroupLimits};
+use choose::Choose;
+use quorate_replica::{ReplicaFault, ports::GroupLimits};
 use quorate_types::Partitioning;
 use run::Run;
 use serde::Deserialize;
@@ -195,31 +203,4 @@ fn header(application: &Application, config: &Config, steps: &[Value]) -> Value 
     let endpoints: BTreeMap<_, _> = config.endpoints.iter().map(|(name, table)| (name, &table.0)).collect();
     let invariants: Vec<_> = config.invariant.iter().map(|table| &table.0).collect();
     json!({"tenant": application.tenant, "groups": groups, "endpoints": endpoints, "invariant": invariants})
-}
-
-/// Random choices.
-trait Choose {
-    fn one_in(&mut self, count: u64) -> bool;
-    /// Returns `None` if there are no items.
-    fn pick<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T>;
-    /// Returns `None` if all weights are 0.
-    fn pick_weighted<T: Copy>(&mut self, items: &[(T, u64)]) -> Option<T>;
-}
-
-impl Choose for Random {
-    fn one_in(&mut self, count: u64) -> bool {
-        self.below(count) == 0
-    }
-
-    fn pick<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T> {
-        items.get(self.below_usize(items.len()))
-    }
-
-    fn pick_weighted<T: Copy>(&mut self, items: &[(T, u64)]) -> Option<T> {
-        let (point, mut sum) = (self.below(items.iter().map(|(_, weight)| weight).sum()), 0);
-        items.iter().find_map(|(item, weight)| {
-            sum += weight;
-            (point < sum).then_some(*item)
-        })
-    }
 }

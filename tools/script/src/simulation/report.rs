@@ -1,6 +1,6 @@
 //! Defines the results of a simulation.
 
-use super::{format::inline, run::Run};
+use super::{TraceStep, run::Run};
 use crate::{Violation, scenario::Observation};
 use quorate_types::PluginDigest;
 use serde::Serialize;
@@ -43,29 +43,7 @@ pub struct Counterexample {
     pub script: String,
 }
 
-/// A step that ran.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct TraceStep {
-    /// The step as a script has it.
-    pub step: String,
-    /// The calls that it caused, with their outcomes.
-    pub effects: Vec<String>,
-}
-
 impl Run<'_> {
-    pub(super) fn trace(&self) -> Vec<TraceStep> {
-        let describe = |Observation { subject, outcome, detail }: &Observation| {
-            format!("{subject}: {outcome} {detail}").trim_end().to_owned()
-        };
-        let steps = self.steps.iter().zip(&self.observations);
-        steps
-            .map(|(step, calls)| TraceStep {
-                step: inline(step),
-                effects: calls.iter().map(describe).collect(),
-            })
-            .collect()
-    }
-
     /// Returns the totals of this run alone.
     pub(super) fn totals(&self) -> Report {
         let mut report = Report { seeds: 1, ..Report::default() };
@@ -81,7 +59,7 @@ impl Run<'_> {
                 *report.steps.entry(action.clone()).or_default() += 1;
             }
         }
-        for Observation { subject, outcome, detail } in self.observations.iter().flatten() {
+        for Observation { subject, outcome, detail, .. } in self.observations.iter().flatten() {
             *report.outcomes.entry(subject.clone()).or_default().entry(outcome.clone()).or_default() += 1;
             text.extend([subject, outcome, detail].map(String::as_str));
         }

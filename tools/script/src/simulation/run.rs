@@ -15,6 +15,8 @@ pub(super) struct Run<'a> {
     pub(super) steps: Vec<Value>,
     /// The calls of each step that ran.
     pub(super) observations: Vec<Vec<Observation>>,
+    /// The log time that each of them took, in milliseconds.
+    pub(super) durations_ms: Vec<u64>,
     pub(super) violation: Option<Violation>,
 }
 
@@ -35,7 +37,14 @@ impl<'a> Run<'a> {
             )?));
         }
         let scenario = Scenario::new(script, subject, &setups)?;
-        Ok(Self { simulation, scenario, steps: Vec::new(), observations: Vec::new(), violation: None })
+        Ok(Self {
+            simulation,
+            scenario,
+            steps: Vec::new(),
+            observations: Vec::new(),
+            durations_ms: Vec::new(),
+            violation: None,
+        })
     }
 
     /// Runs the setup, and then `steps`.
@@ -61,6 +70,7 @@ impl<'a> Run<'a> {
             .and_then(|table| table.parse(&self.simulation.script.groups))
             .map_err(|reason| SimulationError::invalid(part, reason))?;
         self.scenario.user = user;
+        let start_ms = self.scenario.groups.time_ms();
         match run_step(&mut self.scenario, group.unwrap_or_default(), key.as_ref(), &step, &expected) {
             Ok(()) => {}
             Err(StepError::Violation(violation)) => self.violation = Some(violation),
@@ -68,6 +78,7 @@ impl<'a> Run<'a> {
         }
         self.scenario.output.lines.clear();
         self.steps.push(table);
+        self.durations_ms.push(self.scenario.groups.time_ms().saturating_sub(start_ms));
         self.observations.push(mem::take(&mut self.scenario.observations));
         Ok(())
     }

@@ -1,8 +1,6 @@
 //! Runs seeds on several threads, and combines their results in the order of the seeds.
 
-use super::{
-    Counterexample, Report, Simulation, SimulationError, TraceStep, format, header, run::Run, shrink::shrink,
-};
+use super::{Counterexample, Report, Simulation, SimulationError, TraceStep, format, header, shrink::shrink};
 use crate::scenario::OK;
 use quorate_replica::{ReplicaFault, ports::HostFault};
 use std::{num::NonZeroUsize, ops::RangeInclusive, sync::mpsc, thread};
@@ -82,7 +80,8 @@ impl Simulation {
     /// # Errors
     /// Fails on a host fault.
     pub fn trace(&self, seed: u64) -> Result<Vec<TraceStep>, SimulationError> {
-        Ok(self.run_seed(seed)?.trace())
+        let steps = self.run_seed(seed)?.generated_steps().to_vec();
+        Ok(self.replay_traced(&steps)?.1)
     }
 
     fn counterexample(
@@ -95,12 +94,12 @@ impl Simulation {
         let (original_steps, steps) = (run.observations.len(), run.generated_steps().to_vec());
         // Frees its plugin instances.
         drop(run);
-        let steps = shrink(self, steps, &violation, on_progress)?;
-        let run = Run::replay(self, &steps)?;
+        let steps = shrink(self, &steps, &violation, on_progress)?;
+        let (run, trace) = self.replay_traced(&steps)?;
         Ok(Counterexample {
             seed,
             original_steps,
-            steps: run.trace(),
+            steps: trace,
             script: format::script(&header(&self.application, &self.config, &steps), seed, &run.steps),
             violation: run.violation.ok_or(SimulationError::Unrepeatable(seed))?,
         })

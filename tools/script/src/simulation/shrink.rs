@@ -1,16 +1,22 @@
 //! Removes and simplifies the steps of a failed run, for as long as it fails in the same way.
 
+mod arguments;
+
 use super::{Progress, Simulation, SimulationError, run::Run};
 use crate::{Violation, script::RESULT_KEY};
 use serde_json::{Value, json};
 
 /// The number of steps and calls that shrinking may replay. A time limit would make the result depend on the machine.
 const WORK_MAX: usize = 200_000;
+/// The steps that only let time pass.
+const WAITS: [&str; 2] = ["run-ms", "stall-ms"];
 
 struct Shrinker<'a> {
     simulation: &'a Simulation,
     violation: &'a Violation,
     steps: Vec<Value>,
+    /// The log time that each step takes, in milliseconds.
+    durations_ms: Vec<u64>,
     work: usize,
     on_progress: &'a mut dyn FnMut(Progress),
 }
@@ -18,15 +24,27 @@ struct Shrinker<'a> {
 /// Returns a short list of steps that causes a violation of the same kind and subject.
 pub(super) fn shrink(
     simulation: &Simulation,
-    steps: Vec<Value>,
+    steps: &[Value],
     violation: &Violation,
     on_progress: &mut dyn FnMut(Progress),
 ) -> Result<Vec<Value>, SimulationError> {
-    let mut shrinker = Shrinker { simulation, violation, steps, work: 0, on_progress };
+    let mut shrinker = Shrinker {
+        simulation,
+        violation,
+        steps: steps.to_vec(),
+        durations_ms: Vec::new(),
+        work: 0,
+        on_progress,
+    };
+    shrinker.try_steps(steps)?;
     loop {
         let before = shrinker.steps.clone();
         shrinker.remove_steps()?;
         shrinker.simplify_steps()?;
+        // Arguments take many attempts, which are cheapest once few steps are left.
+        if shrinker.steps == before {
+            shrinker.simplify_arguments()?;
+        }
         if shrinker.steps == before {
             break;
         }
@@ -43,17 +61,46 @@ impl Shrinker<'_> {
         count: usize,
         replacement: &[Value],
     ) -> Result<bool, SimulationError> {
-        if self.work >= WORK_MAX || start >= self.steps.len() {
+        if start >= self.steps.len() {
             return Ok(false);
         }
         let rest = self.steps.get(start + count..).unwrap_or_default();
-        let run = Run::replay(self.simulation, &[&self.steps[..start], replacement, rest].concat())?;
+        self.try_steps(&[&self.steps[..start], replacement, rest].concat())
+    }
+
+    /// Removes steps. If the failure needs their time to pass, the next wait takes it over.
+    fn try_remove(&mut self, start: usize, end: usize) -> Result<(), SimulationError> {
+        let removed_ms: u64 = self.durations_ms.get(start..end).unwrap_or_default().iter().sum();
+        if self.try_replace(start, end - start, &[])? || removed_ms == 0 {
+            return Ok(());
+        }
+        let mut rest = self.steps.get(end..).unwrap_or_default().to_vec();
+        let wait = rest
+            .iter_mut()
+            .filter_map(Value::as_object_mut)
+            .flatten()
+            .find(|(key, _)| WAITS.contains(&key.as_str()));
+        if let Some((_, wait_ms)) = wait {
+            *wait_ms = wait_ms.as_u64().unwrap_or_default().saturating_add(removed_ms).into();
+            self.try_replace(start, self.steps.len(), &rest)?;
+        }
+        Ok(())
+    }
+
+    /// Keeps these steps if the failure remains.
+    fn try_steps(&mut self, steps: &[Value]) -> Result<bool, SimulationError> {
+        if self.work >= WORK_MAX {
+            return Ok(false);
+        }
+        let run = Run::replay(self.simulation, steps)?;
         self.work += run.observations.iter().map(|calls| 1 + calls.len()).sum::<usize>();
         let is_same =
             |found: &Violation| found.kind == self.violation.kind && found.subject == self.violation.subject;
         let still_fails = run.violation.as_ref().is_some_and(is_same) && !run.has_failed_before_upgrade();
         if still_fails {
             self.steps = run.generated_steps().to_vec();
+            self.durations_ms =
+                run.durations_ms.into_iter().skip(self.simulation.config.setup.len()).collect();
         }
         (self.on_progress)(Progress::Shrinking { steps: self.steps.len() });
         Ok(still_fails)
@@ -69,7 +116,7 @@ impl Shrinker<'_> {
             let mut end = self.steps.len().saturating_sub(1);
             while end > 0 {
                 let start = end.saturating_sub(size);
-                self.try_replace(start, end - start, &[])?;
+                self.try_remove(start, end)?;
                 end = start;
             }
         }

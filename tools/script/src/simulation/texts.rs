@@ -12,18 +12,73 @@ const LENGTH_MAX: usize = 1024;
 /// The number of matches of a pattern that are tried to find one of a permitted length.
 const ATTEMPTS_MAX: u64 = 32;
 const LETTERS: &[u8; 26] = b"abcdefghijklmnopqrstuvwxyz";
+/// The length of a long string, if its schema has no maximum. A routing key and a row's key can be this long.
+const UNDECLARED_LENGTH_MAX: usize = 200;
+/// The number of matches of a pattern or format from which an unusual one is chosen.
+const UNUSUAL_MATCHES: usize = 1_000;
+/// Strings that code may confuse with the usual ones or with each other: by case, spaces, separators, numeric order,
+/// Unicode normalization, escaping, or as properties of a JavaScript object.
+const UNUSUAL_TEXTS: [&str; 22] = [
+    "",
+    " ",
+    "A",
+    "a ",
+    "ab",
+    "a:",
+    "a:b",
+    "a/b",
+    "a-b",
+    "a,b",
+    "0",
+    "01",
+    "9",
+    "10",
+    "é",
+    "e\u{301}",
+    "ß",
+    "😀",
+    "\"\\\n",
+    "null",
+    "constructor",
+    "__proto__",
+];
 
 /// A generator that remembers the patterns which it has parsed. Unsupported ones are `None`.
 #[derive(Default)]
 pub(super) struct Texts(BTreeMap<String, Option<Hir>>);
 
 impl Texts {
+    pub(super) fn is_free_form(constraints: &Constraints) -> bool {
+        !["pattern", "format"].iter().any(|keyword| constraints.contains_key(*keyword))
+    }
+
+    /// Without a declared maximum, a long string is not permitted. Keys that a plugin builds from arguments, and that
+    /// become arguments again, would otherwise grow until they exceed a limit of the host.
+    pub(super) fn has_permitted_length(text: &str, constraints: &Constraints) -> bool {
+        let (min, max) = lengths(constraints, UNDECLARED_LENGTH_MAX);
+        (min..=max).contains(&text.chars().count())
+    }
+
+    /// Returns a string at a bound of its length, or with unusual characters. These also repeat.
+    pub(super) fn unusual(&mut self, random: &mut Random, constraints: &Constraints) -> String {
+        if !Self::is_free_form(constraints) {
+            return self.nth(random.below_usize(UNUSUAL_MATCHES), constraints);
+        }
+        let (min, max) = lengths(constraints, UNDECLARED_LENGTH_MAX);
+        let text = random.pick(&UNUSUAL_TEXTS).filter(|text| Self::has_permitted_length(text, constraints));
+        match text.filter(|_| !random.one_in(4)) {
+            Some(text) => (*text).to_owned(),
+            None => {
+                let letter = if random.one_in(4) { "é" } else { "a" };
+                letter.repeat(if random.one_in(4) { min } else { max.min(LENGTH_MAX).max(min) })
+            }
+        }
+    }
+
     /// If the constraints are not understood, the result may violate them, and the plugin then rejects the call.
     pub(super) fn nth(&mut self, number: usize, constraints: &Constraints) -> String {
         let text = |keyword: &str| constraints.get(keyword).and_then(Value::as_str);
-        let length = |keyword: &str| usize::try_from(constraints.get(keyword)?.as_u64()?).ok();
-        let (min, max) =
-            (length("minLength").unwrap_or(0).min(LENGTH_MAX), length("maxLength").unwrap_or(LENGTH_MAX));
+        let (min, max) = lengths(constraints, LENGTH_MAX);
         let word = char::from(LETTERS[number % LETTERS.len()]).to_string().repeat(1 + number / LETTERS.len());
         match text("format") {
             Some("email") => return format!("{word}@example.com"),
@@ -42,6 +97,12 @@ impl Texts {
         });
         matching.unwrap_or_else(|| format!("{word:0<min$}").chars().take(max).collect())
     }
+}
+
+/// Returns the least and the greatest permitted length.
+fn lengths(constraints: &Constraints, default_max: usize) -> (usize, usize) {
+    let length = |keyword: &str| usize::try_from(constraints.get(keyword)?.as_u64()?).ok();
+    (length("minLength").unwrap_or(0).min(LENGTH_MAX), length("maxLength").unwrap_or(default_max))
 }
 
 /// Appends a match of `pattern`, in which each repetition exceeds its minimum by less than `spread`.

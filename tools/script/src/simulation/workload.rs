@@ -17,11 +17,13 @@ pub(super) struct Workload {
     /// The methods that clients call in either version, with their weights.
     pub(super) weights: BTreeMap<MethodId, u16>,
     /// The pools of single methods, by method and field. The values are keys of [`Config::values`].
-    pub(super) method_pools: BTreeMap<(MethodId, String), String>,
+    method_pools: BTreeMap<(MethodId, String), String>,
     /// The pools that collect results, each with the method and a JSON pointer into its result.
     pub(super) results: BTreeMap<String, (MethodId, String)>,
     /// All methods of the current version except invariants, as `GROUP.METHOD`.
     pub(super) subjects: BTreeSet<String>,
+    /// The descriptions of the current version, by group.
+    pub(super) descriptions: BTreeMap<usize, Description>,
 }
 
 impl Workload {
@@ -68,7 +70,12 @@ impl Workload {
             return Err(SimulationError::Untyped);
         }
         workload.configure(config, script, &descriptions)?;
-        Ok(workload)
+        Ok(Self { descriptions, ..workload })
+    }
+
+    /// Returns the key of a field's pool in [`Config::values`], where it may be absent.
+    pub(super) fn pool_name<'a>(&'a self, group: usize, method: &str, field: &'a str) -> &'a str {
+        self.method_pools.get(&((group, method.to_owned()), field.to_owned())).map_or(field, String::as_str)
     }
 
     fn configure(

@@ -2,11 +2,11 @@
 
 use crate::cli::output::{Report, count, table, table_text};
 use quorate_schema::naming::printable;
-use quorate_script::simulation::{self, TraceStep};
+use quorate_script::simulation::{self, TraceRow, TraceStep};
 use serde::Serialize;
 use std::{collections::BTreeMap, time::Duration};
 
-/// The text shows at most this many effects of a step, and this many characters of each. JSON has all.
+/// The text shows at most this many effects, events and rows of a step, and this many characters of each. JSON has all.
 const EFFECTS_MAX: usize = 12;
 const EFFECT_CHARS_MAX: usize = 200;
 
@@ -62,19 +62,25 @@ fn format_counts(counts: &BTreeMap<String, u64>) -> String {
 
 fn format_steps(steps: &[TraceStep]) -> String {
     let mut lines = Vec::new();
-    for (TraceStep { step, effects }, number) in steps.iter().zip(1..) {
-        lines.push(format!("{number:3}. {}", printable(step)));
-        lines.extend(
-            effects
-                .iter()
-                .take(EFFECTS_MAX)
-                .map(|effect| format!("       {:.EFFECT_CHARS_MAX$}", printable(effect))),
-        );
-        if effects.len() > EFFECTS_MAX {
-            lines.push(format!("       and {} more", effects.len() - EFFECTS_MAX));
+    for (TraceStep { step, time_ms, effects, events, rows }, number) in steps.iter().zip(1..) {
+        lines.push(format!("{number:3}. [{time_ms} ms] {}", printable(step)));
+        let events = Vec::from_iter(events.iter().map(|event| format!("event {event}")));
+        for texts in [effects, &events, &rows.iter().map(format_row).collect()] {
+            let shown = texts.iter().take(EFFECTS_MAX);
+            lines.extend(shown.map(|text| format!("       {:.EFFECT_CHARS_MAX$}", printable(text))));
+            if texts.len() > EFFECTS_MAX {
+                lines.push(format!("       and {} more", texts.len() - EFFECTS_MAX));
+            }
         }
     }
     lines.join("\n")
+}
+
+fn format_row(TraceRow { table, routing_key, key, value }: &TraceRow) -> String {
+    let is_implied = routing_key.is_empty() || key == routing_key;
+    let route = if is_implied { String::new() } else { format!(" under {routing_key:?}") };
+    let change = value.as_ref().map_or_else(|| "is deleted".to_owned(), |value| format!("= {value}"));
+    format!("row {table}[{key}]{route} {change}")
 }
 
 /// Escapes the control characters in a plugin's text, except line breaks.

@@ -55,4 +55,7 @@ fn double_charge_is_found_and_its_script_passes_after_the_fix() {
 
     git_apply(root.path(), &["--reverse"], &patch);
     run("plugin test simulation-failure.toml", 0);
+    let trace = run("simulate --seed 1 --trace", 0).stdout;
+    let row = r#"row stock.items["tea"] = {"available":20,"price":300,"reserved":0}"#;
+    assert!(trace.starts_with("  1. [1001 ms] {") && trace.contains(row), "{trace}");
 }

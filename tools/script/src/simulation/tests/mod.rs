@@ -1,11 +1,13 @@
 //! Tests of searching, shrinking and saved scripts.
 
+mod auction;
 mod plugin;
+mod reach;
 
 use super::{Application, Config, Group, Report, Simulation, SimulationError, format::inline, texts::Texts};
 use crate::{CaseFailure, PluginPath, PluginUnderTest, Script, ViolationKind, run, typed::Json};
 use plugin::Tickets;
-use quorate_replica::ports::GroupLimits;
+use quorate_replica::ports::{GroupLimits, Plugin};
 use quorate_types::PluginDigest;
 use serde_json::json;
 use std::{collections::BTreeMap, num::NonZeroUsize, sync::Arc};
@@ -13,7 +15,7 @@ use std::{collections::BTreeMap, num::NonZeroUsize, sync::Arc};
 const INVARIANT: &str = "invariant = [{ method = 'once', args.rows.table = 'uses' }]";
 const SEEDS: u64 = 12;
 
-fn application(current: Tickets, previous: Tickets) -> Application {
+fn application<P: Plugin + 'static>(current: P, previous: P) -> Application {
     let [new, old] = [("new", current), ("old", previous)].map(|(name, plugin)| {
         let digest = PluginDigest::of(name.as_bytes());
         (
@@ -43,9 +45,9 @@ fn search(simulation: &Simulation, threads: usize) -> Report {
     simulation.search(1..=SEEDS, NonZeroUsize::new(threads).unwrap(), &mut |_| {}).unwrap()
 }
 
-fn run_script(text: &str, current: Tickets) -> Option<CaseFailure> {
+fn run_script<P: Plugin + 'static>(text: &str, current: P, previous: P) -> Option<CaseFailure> {
     let mut script = Script::parse(text).unwrap();
-    script.plugins = application(current, Tickets::Correct).plugins;
+    script.plugins = application(current, previous).plugins;
     run(script.plugins.values().next().unwrap(), &script).err()?.pop()
 }
 
@@ -88,11 +90,13 @@ fn each_flaw_shrinks_to_a_script_that_fails_alike_until_it_is_fixed() {
             .failure
             .unwrap_or_else(|| panic!("{flaw:?} passed"));
         assert_eq!((found.violation.kind, found.steps.len()), (kind, steps), "{flaw:?}: {}", found.script);
-        let Some(CaseFailure::StepMismatch { step, reason, .. }) = run_script(&found.script, flaw) else {
+        let Some(CaseFailure::StepMismatch { step, reason, .. }) =
+            run_script(&found.script, flaw, Tickets::Correct)
+        else {
             panic!("{flaw:?}: {}", found.script)
         };
         assert_eq!((step, reason), (steps, found.violation.message));
-        assert!(run_script(&found.script, Tickets::Correct).is_none(), "{}", found.script);
+        assert!(run_script(&found.script, Tickets::Correct, Tickets::Correct).is_none(), "{}", found.script);
     }
 }
 
@@ -125,7 +129,7 @@ fn workload_respects_access_and_users_survive_shrinking() {
         "{script}"
     );
     assert!(matches!(
-        run_script(&script, Tickets::ForUsers),
+        run_script(&script, Tickets::ForUsers, Tickets::Correct),
         Some(CaseFailure::StepMismatch { step: 4, .. })
     ));
 }

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::sync::Arc;
 
-type Applied = Result<(Call, Overlay), HostFault>;
-type Completed = Result<Result<(), CallFailure>, HostFault>;
+pub(super) type Applied = Result<(Call, Overlay), HostFault>;
+pub(super) type Completed = Result<Result<(), CallFailure>, HostFault>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tickets {
@@ -29,12 +29,16 @@ pub(super) enum Tickets {
     ForUsers,
 }
 
+pub(super) fn object(fields: Value) -> Value {
+    let names = json!(Vec::from_iter(fields.as_object().unwrap().keys()));
+    Value::from_iter([("type", "object".into()), ("required", names), ("properties", fields)])
+}
+
+pub(super) fn method(fields: Value, result: &str) -> Value {
+    json!({"args": object(fields), "result": {"type": result}})
+}
+
 fn description(plugin: Tickets) -> Value {
-    let object = |fields: Value| {
-        let names: Vec<_> = fields.as_object().unwrap().keys().collect();
-        json!({"type": "object", "properties": fields, "required": names})
-    };
-    let method = |fields, result: &str| json!({"args": object(fields), "result": {"type": result}});
     let seat = json!({"type": "string", "pattern": "^[A-Z][0-9]$"});
     let rows = json!({"type": "array", "items": object(json!({"value": {"type": "integer"}}))});
     let mut description = json!({
@@ -59,11 +63,11 @@ fn description(plugin: Tickets) -> Value {
     description
 }
 
-fn reply(result: &Value) -> Call {
+pub(super) fn reply(result: &Value) -> Call {
     Call::from_outcome(Outcome::Reply(result.to_string().into()))
 }
 
-fn rejection() -> Call {
+pub(super) fn rejection() -> Call {
     Call::from_outcome(Outcome::Rejection(r#"{"code":"NO","message":"no"}"#.into()))
 }
 
