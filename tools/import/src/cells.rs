@@ -48,6 +48,11 @@ impl<'a> Cells<'a> {
     /// Returns `None` for an absent field. An error continues a sentence whose subject is the column.
     pub(crate) fn json(&self, cell: &str, column: &Column) -> Result<Option<String>, String> {
         let is_empty = if present(&column.ty).shape == Shape::Text { cell } else { cell.trim() }.is_empty();
+        // Nobody would find a row whose key has a space that a spreadsheet does not show.
+        if column.empty == Empty::Refused && column.ty.shape == Shape::Text && cell != cell.trim() {
+            return Err("starts or ends with a space; remove it, or use JSON Lines if it is part of the key"
+                .to_owned());
+        }
         if !is_empty {
             return self.convert(cell, present(&column.ty)).map(Some).map_err(|problem| {
                 format!("is {}, {problem}", quoted(&cell.chars().take(QUOTED_CHARS_MAX).collect::<String>()))

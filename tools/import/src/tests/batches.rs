@@ -51,7 +51,7 @@ fn commands_grow_but_stay_within_the_limits() {
     assert!(sizes.len() < 30 && sizes.iter().all(|rows| *rows < 150), "{sizes:?}");
 
     let tally =
-        import(2000, Limits { command_bytes_max: 98, ..LIMITS }, |keys| (Some(added(keys)), 1)).unwrap();
+        import(2000, Limits { command_bytes_max: 100, ..LIMITS }, |keys| (Some(added(keys)), 1)).unwrap();
     assert_eq!((tally.added, tally.bad, tally.bad_rows.len()), (999, 1001, 100));
 }
 

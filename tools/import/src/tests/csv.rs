@@ -127,13 +127,14 @@ fn times_need_their_zone_and_order() {
 
 #[test]
 fn bad_rows_have_their_first_line_with_any_line_ending() {
-    let text = "id,city,customerName,total,paid\n\n1,x,\"a\nb\",1,maybe\n\n2,x,a,1\n3,x,a,b,1,true\n,x,a,1,true\n5,,a,1,true\n";
+    let text = "id,city,customerName,total,paid\n\n1,x,\"a\nb\",1,maybe\n\n2,x,a,1\n3,x,a,b,1,true\n,x,a,1,true\n5,,a,1,true\n6,x ,a,1,true";
     let expected = [
         r#"line 3, paid: is "maybe", which is neither"#,
         "line 6: has 4 of the header's 5 cells",
         "line 7, column 6: has no name",
         "line 8, id: is empty",
         "line 9, city: is empty",
+        "line 10, city: starts or ends with a space",
     ];
     for ending in ["\n", "\r\n", "\r"] {
         assert_start(&rows(&flat(), text.replace('\n', ending)), &expected);

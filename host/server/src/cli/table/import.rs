@@ -5,7 +5,7 @@ use crate::cli::{
     exit::Exit,
     failure::Failure,
     lines::{self, Input},
-    output::{Output, Report, count},
+    output::{Output, Report, count, note},
     typed::describe,
 };
 use clap::{
@@ -158,6 +158,9 @@ pub(super) async fn run(arguments: ImportArguments, output: Output) -> Result<()
         output.print(&Imported { group, table, dry_run: *dry_run, tally: batches.tally })?;
     }
     result?;
+    if !has_rows {
+        note(&format!("warning: {} has no rows", lines::input_name(file)));
+    }
     client.close().await;
     if bad > 0 {
         let message = format!("{} cannot be imported", count(bad, "row", "rows"));

@@ -106,8 +106,9 @@ pub(super) fn skips_the_rows_of_other_ranges(probe: &mut Probe) {
     let mut sharded = ScriptRanges::new(&probe.subject, Partitioning::Ordered).unwrap();
     sharded.split(0, &"b".into(), 1).unwrap();
     let import = request("$import", &args("orders", &[order("a", 0), order("b", 0)]));
-    for (range, expected) in sharded.ranges().iter_mut().zip([["added", "elsewhere"], ["elsewhere", "added"]])
-    {
-        assert_eq!(result(&range.apply_entry(vec![import.clone()]).unwrap()[0]), json!(expected));
+    let expected = [("a", ["added", "elsewhere"]), ("b", ["elsewhere", "added"])];
+    for (range, (key, verdicts)) in sharded.ranges().iter_mut().zip(expected) {
+        range.set_routing_key(Some(key.into()));
+        assert_eq!(result(&range.apply_entry(vec![import.clone()]).unwrap()[0]), json!(verdicts));
     }
 }

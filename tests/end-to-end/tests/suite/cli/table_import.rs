@@ -1,7 +1,7 @@
 //! Tests of `quorate table import`, and of loading typed calls with `quorate submit --lines`.
 
-use crate::api::retained_events::{assert_fails, json, run};
-use quorate_end_to_end::{BackgroundProcess, Cluster, Settings, binary, wait};
+use crate::api::retained_events::assert_fails;
+use quorate_end_to_end::{BackgroundProcess, Cluster, Output, Settings, binary, quorate_in, wait};
 use quorate_proto::reason;
 use serde_json::{Value, json};
 use std::{fs, process::Command};
@@ -13,6 +13,16 @@ async fn start(nodes: u64) -> Cluster {
     let cluster = Cluster::start_with(Settings { nodes, ..Settings::default() }).await;
     cluster.upload("probe-rust").await;
     cluster
+}
+
+/// Runs a command in the directory of the files.
+fn run(cluster: &Cluster, line: &str) -> Output {
+    let arguments: Vec<_> = line.split(' ').chain(["--timeout", "1min"]).collect();
+    quorate_in(cluster.directory(), &cluster.addresses().join(","), &arguments, "")
+}
+
+fn json(cluster: &Cluster, line: &str) -> Value {
+    run(cluster, &format!("{line} --output json")).json()
 }
 
 fn write(cluster: &Cluster, name: &str, content: &str) {

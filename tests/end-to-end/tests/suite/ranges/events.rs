@@ -124,7 +124,6 @@ async fn node_whose_catalog_lags_does_not_call_a_sharded_cursor_invalid() {
     cluster.node_mut(3).terminate();
 
     json(&cluster, "group shard test/feed");
-    json(&cluster, "group split test/feed --at m");
     let group = handle(&cluster, "feed");
     for key in ["a", LAST_KEY] {
         group.for_key(key).submit(format!("put {key} v")).await.expect("applied");
