@@ -62,7 +62,7 @@ const PAGES_TESTED_ELSEWHERE: [(&str, &str); 26] = [
     ("docs/tutorial.md", "`tutorial.test.ts` of the TypeScript client follows it"),
     ("docs/operate/backup.md", "`backups::manual` follows it"),
     ("docs/operate/disaster-recovery.md", "`backups::manual` causes each disaster, and follows it"),
-    ("docs/operate/data.md", "`cli::tables` follows it"),
+    ("docs/operate/data.md", "docs/operate/import.md", "`cli::tables` follows it"),
     ("docs/operate/replay.md", "`backups::replay` follows it"),
     ("docs/operate/upgrade.md", "`rolling_upgrade` in tests/compatibility follows it"),
     ("docs/operate/configure.md", "it needs a changed file; `configuration` reloads one"),
