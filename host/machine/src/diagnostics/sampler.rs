@@ -15,6 +15,9 @@ const INTERVAL_GROWTH_DIVISOR: u64 = 5_000;
 const FRAMES_PER_INTERVAL: usize = 64;
 /// The assumed maximum cost of one iteration of a loop without calls.
 const ITERATION_FUEL_MAX: u64 = 256;
+/// A loop's stack is read again after this multiple of its iterations, because an interpreter can enter a function without
+/// making a call.
+const REREAD_FACTOR: u64 = 8;
 
 /// What the sampler needs at a callback.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -31,7 +34,8 @@ pub(super) struct Sampler {
     /// The call's fuel at the last callback, and the number of callbacks since it changed.
     used: u64,
     iterations: u64,
-    loop_stack: Option<Vec<Frame>>,
+    /// The loop's stack, and the iteration in which it was read.
+    loop_stack: Option<(Vec<Frame>, u64)>,
     /// The call's fuel at the last sample, and at the next.
     sampled: u64,
     due: u64,
@@ -57,12 +61,14 @@ impl Sampler {
         if used == self.used {
             self.iterations += 1;
             let may_be_due = used.saturating_add(self.iterations * ITERATION_FUEL_MAX) >= self.due;
-            return (may_be_due && self.loop_stack.is_none()).then_some(Need::Loop);
+            let is_recent =
+                self.loop_stack.as_ref().is_some_and(|(_, read)| self.iterations < read * REREAD_FACTOR);
+            return (may_be_due && !is_recent).then_some(Need::Loop);
         }
         (self.used, self.iterations) = (used, 0);
         match self.loop_stack.take() {
             _ if used < self.due => None,
-            Some(stack) => {
+            Some((stack, _)) => {
                 self.supply(Need::Sample, stack);
                 None
             }
@@ -72,7 +78,7 @@ impl Sampler {
 
     pub(super) fn supply(&mut self, need: Need, stack: Vec<Frame>) {
         if need == Need::Loop {
-            self.loop_stack = Some(stack);
+            self.loop_stack = Some((stack, self.iterations));
             return;
         }
         let (previous, factor) = (self.sampled, 1 + (stack.len() / FRAMES_PER_INTERVAL) as u64);
@@ -87,7 +93,10 @@ impl Sampler {
     /// Returns the stacks, each with its innermost frame first, and their fuel, whose sum is `used`. The fuel since the last
     /// sample goes to `last_stack`, unless a loop has used it.
     pub(super) fn finish(mut self, used: u64, last_stack: Vec<Frame>) -> Vec<(Vec<Frame>, u64)> {
-        self.samples.push((self.loop_stack.unwrap_or(last_stack), used.saturating_sub(self.sampled)));
+        self.samples.push((
+            self.loop_stack.map_or(last_stack, |(stack, _)| stack),
+            used.saturating_sub(self.sampled),
+        ));
         self.samples
     }
 }

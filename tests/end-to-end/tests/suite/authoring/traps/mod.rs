@@ -150,7 +150,9 @@ async fn node_names_the_method_and_the_limit(component: &Path) {
     };
     run(&["plugin", "upload", "test/faults@1", &component.to_string_lossy(), "--timeout", "120s"], 0);
     run(&["group", "create", "test/faults", "--plugin", "test/faults@1"], 0);
-    let submit = |request| run(&["submit", "test/faults", request, "--output", "json"], 5).json();
+    let submit = |request| -> Value {
+        run(&["submit", "test/faults", request, "--output", "json"], 5).stdout.parse().expect("JSON")
+    };
     let spin = submit(r#"{"args": {}, "method": "spin"}"#);
     let message = spin["message"].as_str().expect("a message");
     assert!(message.starts_with("in method spin: ") && !message.contains('\n'), "{message}");
