@@ -5,12 +5,17 @@ use crate::{
     columns::{Column, Empty},
     numbers::Marks,
 };
-use jiff::{Timestamp, civil::DateTime, fmt::strtime, tz::TimeZone};
+use jiff::{
+    civil::{DateTime, date},
+    fmt::{strtime, temporal::Pieces},
+    tz::{AmbiguousOffset, Offset, TimeZone},
+};
 use quorate_schema::{
     Shape, Type, json,
     naming::{printable, quoted},
 };
 use quorate_values::Time;
+use std::cell::OnceCell;
 
 /// The number of a cell's characters that a message quotes.
 const QUOTED_CHARS_MAX: usize = 64;
@@ -20,6 +25,8 @@ pub(crate) struct Cells<'a> {
     options: &'a Options,
     time_zone: Option<TimeZone>,
     pub(crate) is_comma_separated: bool,
+    /// The first decimal mark in the file, with which all others must agree.
+    first_mark: OnceCell<char>,
 }
 
 impl<'a> Cells<'a> {
@@ -30,7 +37,7 @@ impl<'a> Cells<'a> {
                 .map_err(|_| InputError::new(cause, "pass a name such as UTC or Europe/Berlin"))
         };
         let time_zone = options.time_zone.as_deref().map(find).transpose()?;
-        Ok(Self { target, options, time_zone, is_comma_separated: true })
+        Ok(Self { target, options, time_zone, is_comma_separated: true, first_mark: OnceCell::new() })
     }
 
     pub(crate) fn describe_table(&self) -> String {
@@ -69,6 +76,13 @@ impl<'a> Cells<'a> {
     fn convert(&self, cell: &str, ty: &Type) -> Result<String, String> {
         let marks = Marks { decimal: self.options.decimal_mark, is_comma_separated: self.is_comma_separated };
         let text = cell.trim();
+        if matches!(ty.shape, Shape::Decimal | Shape::Float)
+            && let Ok(Some(mark)) = marks.decimal_mark(text)
+            && marks.exact(text).is_ok()
+            && *self.first_mark.get_or_init(|| mark) != mark
+        {
+            return Err("but an earlier line has another decimal mark, and may have been misread; pass --decimal-mark".into());
+        }
         Ok(match &ty.shape {
             Shape::Text => quoted(cell),
             Shape::Bytes => quoted(text),
@@ -95,41 +109,53 @@ impl<'a> Cells<'a> {
     }
 
     fn time(&self, text: &str) -> Result<Time, String> {
-        let iso = text.strip_suffix(" UTC").map_or_else(|| text.to_owned(), |time| format!("{time}Z"));
-        let instant = match (iso.parse::<Timestamp>(), iso.parse::<DateTime>(), &self.options.time_format) {
-            (_, _, Some(format)) if let Ok(parsed) = strtime::parse(format, text) => {
-                if parsed.year().is_some_and(|year| year < 1000) {
-                    return Err("whose year has no century; use %y in --time-format".to_owned());
-                }
-                match (parsed.to_timestamp(), parsed.to_datetime()) {
-                    (Ok(instant), _) => instant,
-                    (_, Ok(local)) => self.place(local)?,
-                    (_, Err(error)) => {
-                        return Err(format!("which --time-format does not make a time: {error}"));
-                    }
-                }
+        let (local, offset) = self.civil_time(text)?;
+        let offset = match (offset, &self.time_zone) {
+            (Some(offset), _) => offset,
+            (None, None) => {
+                return Err("which has no offset; pass --time-zone, such as UTC or Europe/Berlin".into());
             }
-            (Ok(instant), ..) => instant,
-            (_, Ok(local), _) => self.place(local)?,
-            (.., Some(_)) => return Err("which does not match --time-format".to_owned()),
-            (.., None) => {
-                return Err("which is not a time in ISO 8601, so the order of its parts is unknown; \
-                    pass --time-format, such as '%d.%m.%Y %H:%M'"
-                    .to_owned());
-            }
+            (None, Some(zone)) => match zone.to_ambiguous_timestamp(local).offset() {
+                AmbiguousOffset::Unambiguous { offset } => offset,
+                _ => {
+                    return Err(
+                        "which the time zone skips or repeats when its clocks change; add the offset".into()
+                    );
+                }
+            },
         };
-        // Rounds down before 1970 too, as dropping digits does.
-        let ms = i64::try_from(instant.as_nanosecond().div_euclid(1_000_000)).ok();
+        // jiff's timestamps end before 9999-12-31, which databases use for "forever".
+        let since_epoch = local.duration_since(date(1970, 1, 1).into()) - offset.duration_since(Offset::UTC);
+        let ms = i64::try_from(since_epoch.as_nanos().div_euclid(1_000_000)).ok();
         ms.and_then(Time::from_unix_ms).ok_or_else(|| "which is outside the years 0001 to 9999".to_owned())
     }
 
-    fn place(&self, local: DateTime) -> Result<Timestamp, &'static str> {
-        let zone = self
-            .time_zone
-            .as_ref()
-            .ok_or("which has no offset; pass --time-zone, such as UTC or Europe/Berlin")?;
-        (zone.to_ambiguous_timestamp(local).unambiguous())
-            .map_err(|_| "which the time zone skips or repeats when its clocks change; add the offset")
+    fn civil_time(&self, text: &str) -> Result<(DateTime, Option<Offset>), String> {
+        let format = self.options.time_format.as_ref();
+        if let Some(parsed) = format.and_then(|format| strtime::parse(format, text).ok()) {
+            if parsed.year().is_some_and(|year| year < 1000) {
+                return Err("whose year has no century; use %y in --time-format".to_owned());
+            }
+            return match (parsed.to_timestamp(), parsed.to_datetime()) {
+                (Ok(instant), _) => Ok((Offset::UTC.to_datetime(instant), Some(Offset::UTC))),
+                (_, Ok(local)) => Ok((local, parsed.offset())),
+                (_, Err(error)) => Err(format!("which --time-format does not make a time: {error}")),
+            };
+        }
+        let iso = text.strip_suffix(" UTC").map_or_else(|| text.to_owned(), |time| format!("{time}Z"));
+        // A zone in brackets does not replace the offset.
+        let pieces = Pieces::parse(&iso)
+            .ok()
+            .filter(|pieces| pieces.offset().is_some() || pieces.time_zone_annotation().is_none());
+        let problem = match format {
+            Some(_) => "which does not match --time-format",
+            None => {
+                "which is not a time in ISO 8601, so the order of its parts is unknown; \
+                pass --time-format, such as '%d.%m.%Y %H:%M'"
+            }
+        };
+        let pieces = pieces.ok_or(problem)?;
+        Ok((pieces.date().to_datetime(pieces.time().unwrap_or_default()), pieces.to_numeric_offset()))
     }
 }
 

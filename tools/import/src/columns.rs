@@ -64,6 +64,10 @@ fn normalized(name: &str) -> String {
     name.chars().filter(|character| character.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
+pub(crate) fn is_skipped(name: &str, options: &Options) -> bool {
+    options.skipped.iter().any(|skipped| matches!(find(&[name], skipped), Ok(Some(_))))
+}
+
 /// Returns the index of `wanted` in `names`, preferring the exact spelling. Fails if it occurs twice.
 pub(crate) fn find(names: &[&str], wanted: &str) -> Result<Option<usize>, Problem> {
     let loose = normalized(wanted);
@@ -95,9 +99,17 @@ impl Columns {
         options: &Options,
         is_export: bool,
     ) -> Result<Self, Problem> {
-        let column = |name, ty: Type, empty| Ok(find(names, name)?.map(|index| Column { index, ty, empty }));
+        let skipped = options.skipped.iter().filter_map(|name| find(names, name).transpose());
+        let skipped: Vec<_> = skipped.collect::<Result<_, _>>()?;
+        let column = |name, ty: Type, empty| {
+            Ok(find(names, name)?.filter(|index| !skipped.contains(index)).map(|index| Column {
+                index,
+                ty,
+                empty,
+            }))
+        };
         let routing_name = options.routing_column.as_deref().unwrap_or(ROUTING_KEY);
-        let empty = if options.routing_column.is_some() { Empty::Refused } else { Empty::Value };
+        let empty = if target.kind == Kind::Routed { Empty::Refused } else { Empty::Value };
         let routing_key =
             if target.is_kv() { None } else { column(routing_name, Shape::Text.into(), empty)? };
         if target.needs_routing_key() && routing_key.is_none() && options.routing_key.is_none() {
@@ -112,8 +124,6 @@ impl Columns {
         let key = key_columns(names, target, options)?;
 
         let mut unused: Vec<_> = (0..names.len()).filter(|index| !names[*index].is_empty()).collect();
-        let skipped = options.skipped.iter().filter_map(|name| find(names, name).transpose());
-        let skipped: Vec<_> = skipped.collect::<Result<_, _>>()?;
         unused.retain(|index| !skipped.contains(index));
         let available = unused.clone();
         unused.retain(|index| {

@@ -1,20 +1,18 @@
 //! Reads CSV as spreadsheets and databases save it.
 
 use crate::{
-    InputError, Options, Problem, RECORD_BYTES_MAX,
+    InputError, Options, Problem,
     cells::Cells,
     columns::{self, Columns},
     input::{Sink, utf8},
+    records::{CLOSE_QUOTE, Record, Records},
 };
-use csv_core::{ReadRecordResult, Reader, ReaderBuilder};
 use quorate_schema::naming::{printable, quoted};
 use std::io::BufRead;
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The number of rows in which the header is sought, because a title may precede it.
 const HEADER_ROWS_MAX: usize = 10;
-const COLUMNS_MAX: usize = 16_384;
-const CLOSE_QUOTE: &str = "close the quote, and write a quote within a cell as two quotes";
 
 pub(crate) fn read(
     input: impl BufRead,
@@ -61,12 +59,25 @@ pub(crate) fn read(
         })
     };
     let mut records = Records::new(input, separator);
-    while let Some((line, record)) = records.next()? {
+    while let Some(Record { line, cells: record, has_stray_quote }) = records.next()? {
+        let filled = record.iter().filter(|cell| !is_blank(cell)).count();
+        if line < header_line && filled >= named {
+            let cause = format!(
+                "line {line} looks like a row, but the key's column is first named in line {header_line}"
+            );
+            return Err(InputError::new(cause, "check --key-column, or remove the lines above the header"));
+        }
         // Concatenated files repeat the header.
-        if line <= header_line || record.iter().all(|cell| is_blank(cell)) || is_header(&record, &header) {
+        if line <= header_line || filled == 0 || is_header(&record, &header) {
             continue;
         }
-        if sink(line, parts(&record)).is_break() {
+        let stray = || {
+            Problem::new(
+                "",
+                format!("has text after a closing quote, and may include later lines; {CLOSE_QUOTE}"),
+            )
+        };
+        if sink(line, if has_stray_quote { Err(stray()) } else { parts(&record) }).is_break() {
             break;
         }
     }
@@ -102,7 +113,7 @@ fn find_header(sample: &[u8], options: &Options) -> Result<Header, InputError> {
     let with_separator = |separator| {
         let mut records = Records::new(sample, separator);
         for _ in 0..HEADER_ROWS_MAX {
-            let (line, record) = records.next().ok()??;
+            let Record { line, cells: record, .. } = records.next().ok()??;
             let names: Vec<_> =
                 record.iter().map(|cell| String::from_utf8_lossy(cell).into_owned()).collect();
             let trimmed: Vec<_> = names.iter().map(|name| name.trim()).collect();
@@ -126,87 +137,4 @@ fn find_header(sample: &[u8], options: &Options) -> Result<Header, InputError> {
             "name the key's columns with --key-column, and separate cells with commas, semicolons, tabs or |",
         )
     })
-}
-
-/// Splits the input into records. Unlike the crate `csv`, it bounds their size, notices an unclosed quote, and
-/// numbers lines with any line ending.
-struct Records<R> {
-    input: R,
-    parser: Reader,
-    lines: LineCounter,
-    bytes: Vec<u8>,
-    ends: Vec<usize>,
-}
-
-/// The first line of a record, and its cells.
-type Record<'a> = (u64, Vec<&'a [u8]>);
-
-impl<R: BufRead> Records<R> {
-    fn new(input: R, separator: u8) -> Self {
-        let parser = ReaderBuilder::new().delimiter(separator).build();
-        Self {
-            input,
-            parser,
-            lines: LineCounter::default(),
-            bytes: vec![0; 1024],
-            ends: vec![0; COLUMNS_MAX],
-        }
-    }
-
-    fn next(&mut self) -> Result<Option<Record<'_>>, InputError> {
-        loop {
-            match self.input.fill_buf()?.first() {
-                None => return Ok(None),
-                Some(&end @ (b'\r' | b'\n')) => self.lines.count(&[end]),
-                Some(_) => break,
-            }
-            self.input.consume(1);
-        }
-        let (line, mut length, mut count) = (self.lines.ended + 1, 0, 0);
-        loop {
-            let buffer = self.input.fill_buf()?;
-            let is_at_end = buffer.is_empty();
-            // A line ending completes the last record, unless it falls within a quote.
-            let text = if is_at_end { b"\n" } else { buffer };
-            let (result, read, written, ended) =
-                self.parser.read_record(text, &mut self.bytes[length..], &mut self.ends[count..]);
-            self.lines.count(&text[..read]);
-            self.input.consume(if is_at_end { 0 } else { read });
-            (length, count) = (length + written, count + ended);
-            let (problem, remedy) = match result {
-                ReadRecordResult::Record | ReadRecordResult::End => break,
-                ReadRecordResult::InputEmpty if !is_at_end => continue,
-                ReadRecordResult::OutputFull if length < RECORD_BYTES_MAX => {
-                    self.bytes.resize(2 * self.bytes.len(), 0);
-                    continue;
-                }
-                ReadRecordResult::InputEmpty => ("a quote that is never closed".to_owned(), CLOSE_QUOTE),
-                ReadRecordResult::OutputFull => (format!("more than {RECORD_BYTES_MAX} bytes"), CLOSE_QUOTE),
-                ReadRecordResult::OutputEndsFull => {
-                    (format!("more than {COLUMNS_MAX} cells"), "put each row on its own line")
-                }
-            };
-            return Err(InputError::new(format!("the row in line {line} has {problem}"), remedy));
-        }
-        let starts = [0].into_iter().chain(self.ends.iter().copied());
-        Ok(Some((
-            line,
-            starts.zip(&self.ends[..count]).map(|(start, end)| &self.bytes[start..*end]).collect(),
-        )))
-    }
-}
-
-#[derive(Default)]
-struct LineCounter {
-    ended: u64,
-    previous: u8,
-}
-
-impl LineCounter {
-    fn count(&mut self, text: &[u8]) {
-        for &byte in text {
-            self.ended += u64::from(byte == b'\r' || byte == b'\n' && self.previous != b'\r');
-            self.previous = byte;
-        }
-    }
 }

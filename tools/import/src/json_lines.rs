@@ -2,7 +2,7 @@
 
 use crate::{
     InputError, Options, Problem, RECORD_BYTES_MAX, Target,
-    columns::{Columns, Parts},
+    columns::{Columns, Parts, is_skipped},
     input::{Sink, utf8},
 };
 use quorate_schema::naming::quoted;
@@ -90,7 +90,7 @@ impl Lines<'_> {
             && !self.options.skipped.is_empty()
             && let Some((names, values)) = members(&parts.value)
         {
-            let kept = names.iter().zip(values).filter(|(name, _)| !self.options.skipped.contains(name));
+            let kept = names.iter().zip(values).filter(|(name, _)| !is_skipped(name, self.options));
             let kept: Vec<_> = kept.map(|(name, json)| format!("{}:{json}", quoted(name))).collect();
             parts.value = format!("{{{}}}", kept.join(","));
         }

@@ -21,6 +21,7 @@ mod input;
 mod json_lines;
 mod numbers;
 mod protocol;
+mod records;
 mod repeats;
 mod target;
 #[cfg(test)]

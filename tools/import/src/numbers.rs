@@ -8,7 +8,7 @@ const GROUP_MARKS: [char; 5] = [' ', '\u{a0}', '\u{202f}', '\'', '’'];
 #[derive(Clone, Copy)]
 pub(crate) struct Marks {
     pub(crate) decimal: Option<char>,
-    /// Regions with a decimal comma use another separator, so the point in `1.234` is then a decimal point.
+    /// Programs write such files with a decimal point, so `1.234` must then work without an option.
     pub(crate) is_comma_separated: bool,
 }
 
@@ -52,7 +52,7 @@ impl Marks {
         Ok(format!("{}e{exponent}", Self { decimal, ..self }.exact(mantissa)?))
     }
 
-    fn decimal_mark(self, digits: &str) -> Result<Option<char>, &'static str> {
+    pub(crate) fn decimal_mark(self, digits: &str) -> Result<Option<char>, &'static str> {
         let (None, Some(at)) = (self.decimal, digits.rfind(['.', ','])) else { return Ok(self.decimal) };
         let (before, mark, after) = (&digits[..at], char::from(digits.as_bytes()[at]), &digits[at + 1..]);
         if before.contains(mark) {

@@ -9,6 +9,8 @@ use serde_json::Value;
 const ROUTING_KEY_BYTES_MAX: usize = 1024;
 /// A request nests at most 64 levels, and the command takes four of them.
 const LEVELS_MAX: usize = 60;
+/// A lower deadline is probably in seconds, or stands for none. The key would expire at once.
+const DEADLINE_MS_MIN: u64 = 100_000_000_000;
 /// Bounds the work of checking one row.
 const STEPS_MAX: usize = 10_000_000;
 
@@ -91,7 +93,13 @@ impl Target {
             });
             if let Some(json) = parts.expires_ms.as_ref().filter(|json| *json != "null") {
                 self.fit("expires_ms", &Shape::Uint64.into(), &parse("expires_ms", json)?)?;
-                words.push(json.trim_matches('"').into());
+                let digits = json.trim_matches('"');
+                if digits.parse().is_ok_and(|ms: u64| ms < DEADLINE_MS_MIN) {
+                    let message =
+                        "is before 1974; use Unix milliseconds, or leave it out for a key that never expires";
+                    return Err(Problem::new("expires_ms", message));
+                }
+                words.push(digits.into());
             }
             bytes("key", &key)?
         } else {
@@ -118,6 +126,9 @@ impl Target {
             }
             (own, common) => own.or_else(|| common.clone()).unwrap_or_default(),
         };
+        if key.is_empty() && options.routing_column.is_some() {
+            return Err(Problem::new(FIELD, "is empty"));
+        }
         if self.kind == Kind::Routed && str::from_utf8(&key).is_err() {
             return Err(Problem::new(FIELD, "is not text"));
         }

@@ -112,6 +112,9 @@ fn times_need_their_zone_and_order() {
         (&flat(), "2026-07-01 12:00", "pass --time-zone"),
         (&berlin, "2026-07-01 12:00", "2026-07-01T10:00:00.000Z"),
         (&berlin, "2026-01-01", "2025-12-31T23:00:00.000Z"),
+        (&berlin, "9999-12-31", "9999-12-30T23:00:00.000Z"),
+        (&flat(), "9999-12-31 23:59:59.999+00", "9999-12-31T23:59:59.999Z"),
+        (&format("%s"), "86400", "1970-01-02T00:00:00.000Z"),
         (&berlin, "2026-10-25 02:30", "skips or repeats"),
         (&berlin, "01/02/2026", "pass --time-format"),
         (&berlin, "46204", "pass --time-format"),
@@ -168,6 +171,19 @@ fn open_quote_does_not_swallow_later_rows() {
     let endless = b"id,city,customerName,total,paid\n1,\"".chain(io::repeat(b'x'));
     let error = read(endless, &orders(), &flat(), |_| ControlFlow::Continue(())).unwrap_err();
     assert!(error.to_string().contains("line 2 has more than 16777216 bytes"), "{error}");
+}
+
+#[test]
+fn doubtful_lines_are_not_dropped_or_misread() {
+    let header = "id,city,customerName,total,paid\n";
+    let stray = rows(&flat(), format!("{header}1,x,\"5 inch,1,1\n2,x,\"b\",1,1\n3,x,\"c\",1,1\n"));
+    assert_start(&stray, &["line 2: has text after a closing quote", r#"["x",3,"#]);
+    assert_refused(&flat(), format!("1,x,a,1,1\n{header}"), "line 1 looks like a row");
+    let marks = rows(&flat(), format!("{header}1,x,a,1.234,1\n2,x,a,\"2.500,50\",1\n"));
+    assert_start(
+        &marks,
+        &["[", r#"line 3, total: is "2.500,50", but an earlier line has another decimal mark"#],
+    );
 }
 
 #[test]

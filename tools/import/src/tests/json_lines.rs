@@ -84,10 +84,12 @@ fn flat_objects_are_read_like_columns() {
 #[test]
 fn options_leave_out_fields_and_supply_the_routing_key() {
     let options =
-        Options { skipped: vec!["tags".into()], routing_key: Some("ulm".into()), ..Options::default() };
+        Options { skipped: vec!["Tags".into()], routing_key: Some("ulm".into()), ..Options::default() };
     let input = [exported(1).replace("bonn", ""), exported(2)].join("\n");
     let first = r#"["ulm",1,{"customerName":"Zoë","total":"1.50","paid":true}]"#;
     assert_start(&rows(&options, input), &[first, "line 2, routing_key: differs from --key"]);
+    let moving = Options { skipped: vec!["tags".into(), "routing_key".into()], ..options };
+    assert_eq!(rows(&moving, exported(1)), [first]);
 }
 
 #[test]
@@ -96,9 +98,13 @@ fn kv_takes_bytes_deadlines_and_sequences() {
         |table, input: &str| try_rows(&Target::kv(table).unwrap(), &Options::default(), input).unwrap();
     let pairs = read(
         "pairs",
-        "{\"key\":{\"hex\":\"005c\"},\"value\":\"\",\"expires_ms\":5}\n{\"key\":\"a\",\"value\":1}",
+        "{\"key\":{\"hex\":\"005c\"},\"value\":\"\",\"expires_ms\":2000000000000}\n{\"key\":\"a\",\"value\":1}",
     );
-    assert_start(&pairs, &["; \"\0\\\\\" \"\" \"5\"", "line 2, value: is neither a string nor"]);
+    assert_start(&pairs, &["; \"\0\\\\\" \"\" \"2000000000000\"", "line 2, value: is neither a string nor"]);
+    assert_start(
+        &read("pairs", "key,value,expires_ms\na,b,2000000000"),
+        &["line 2, expires_ms: is before 1974"],
+    );
     let sequences = read("sequences", "{\"key\":\"n\",\"value\":\"7\"}\n{\"key\":\"n\",\"value\":-1}");
     assert_start(&sequences, &[r#"; "n" "7""#, "line 2, value: is -1, not uint64"]);
 }
