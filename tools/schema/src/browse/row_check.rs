@@ -75,6 +75,10 @@ impl<'a> RowCheck<'a> {
                 tables.insert(table.name.as_bytes(), next);
             }
         }
+        if old.state_version != new.state_version {
+            // The migration may fill a new table, or an earlier version may have left rows in it.
+            tables.extend(new.tables.iter().map(|table| (table.name.as_bytes(), Some(table))));
+        }
         (!tables.is_empty()).then_some(Self { new, tables, problems: BTreeMap::new(), rows: 0 })
     }
 

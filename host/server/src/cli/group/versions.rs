@@ -145,7 +145,7 @@ async fn verify(
         .with_compatibility(&compatibility);
     output.print(&report)?;
     if let Some(cause) = report.activation_failure() {
-        return Err(migration_failure(name, &plugin.to_string(), cause));
+        return Err(rows::migration_failure(name, &plugin.to_string(), cause));
     }
     if accepts_differences {
         return Ok(());
@@ -190,7 +190,7 @@ async fn verify_rows(
         checked => checked?.unwrap_or_default(),
     };
     if let Some((range, cause)) = &findings.migration_failure {
-        return Err(migration_failure(range, plugin, cause));
+        return Err(rows::migration_failure(range, plugin, cause));
     }
     let warnings = if accepts_differences {
         findings.lines()
@@ -199,12 +199,6 @@ async fn verify_rows(
     };
     rows::warn(group, &warnings);
     Ok(())
-}
-
-fn migration_failure(name: &str, plugin: &str, cause: &str) -> Failure {
-    Failure::new(reason::UPGRADE_DIFFERS, format!("{plugin} failed to migrate the state of {name}: {cause}"))
-        .cause("verification ran in a copy of the group, and nothing was changed")
-        .remedy("upload a version that can migrate the state, and upgrade to it")
 }
 
 async fn rollback(arguments: &RollbackArguments, output: Output) -> Result<(), Failure> {

@@ -69,6 +69,10 @@ impl RowFindings {
         plugin: &str,
         occasion: Occasion,
     ) -> Result<Vec<String>, Failure> {
+        // Other commands change only one group, and report the failure of the real migration.
+        if let (Occasion::Verification, Some((range, cause))) = (occasion, &self.migration_failure) {
+            return Err(migration_failure(range, plugin, cause));
+        }
         let refuses = |problem: &&RowProblem| match problem.kind() {
             RowProblemKind::UnknownField => false,
             RowProblemKind::Unindexed => true,
@@ -95,9 +99,15 @@ impl RowFindings {
     /// Describes all findings.
     pub(crate) fn lines(&self) -> Vec<String> {
         let incomplete =
-            self.is_incomplete.then(|| "not all rows were checked in time; raise --timeout".to_owned());
+            self.is_incomplete.then(|| "not all rows were checked in time; raise --timeout, or retry when no other tenant is upgrading".to_owned());
         self.problems.values().map(describe).chain(incomplete).collect()
     }
+}
+
+pub(crate) fn migration_failure(name: &str, plugin: &str, cause: &str) -> Failure {
+    Failure::new(reason::UPGRADE_DIFFERS, format!("{plugin} failed to migrate the state of {name}: {cause}"))
+        .cause("verification ran in a copy of the group, and nothing was changed")
+        .remedy("upload a version that can migrate the state, and upgrade to it")
 }
 
 /// Prints warnings about the rows of a group.

@@ -72,6 +72,16 @@ fn forgotten_and_renamed_tables_are_named_and_others_are_skipped() {
 }
 
 #[test]
+fn new_table_is_checked_after_a_migration() {
+    let (mut group, old) = (Group::default(), description(&json!({})));
+    put(&mut group, "", "added", "a", "7");
+    let new = Description { state_version: 1, ..description(&json!({"added": table(&record(&json!({})))})) };
+    let mut check = RowCheck::new(&old, &new).expect("the table is at risk");
+    group.pairs.iter().for_each(|(key, value)| check.visit(key, value, 0));
+    assert_eq!(check.finish().1[0].kind, RowProblemKind::Misfit);
+}
+
+#[test]
 fn each_kind_of_value_is_checked() {
     let (integer, string) = (json!({"type": "integer"}), json!({"type": "string"}));
     let format = |format: &str| json!({"type": "string", "format": format});
