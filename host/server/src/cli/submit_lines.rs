@@ -26,6 +26,8 @@ use window::Window;
 
 /// Without `--replies`, the maximum number of unsuccessful outcomes that are printed individually.
 const PRINTED_OUTCOMES_MAX: u64 = 10;
+/// The number of lines in which a typed call is sought, so that other commands are not all parsed.
+const EXAMINED_LINES_MAX: u64 = 100;
 
 /// A command that was submitted and awaits its outcome.
 struct InFlight {
@@ -51,6 +53,7 @@ struct LineSubmitter<'a> {
     interrupted: Option<&'static str>,
     /// The number of the last line that was read.
     last_line: u64,
+    has_typed_line: bool,
     /// Whether all lines have been received. This differs from the channel being closed, because a closed
     /// channel may still hold lines.
     all_read: bool,
@@ -113,6 +116,7 @@ impl<'a> LineSubmitter<'a> {
             stopped: false,
             interrupted: None,
             last_line: 0,
+            has_typed_line: false,
             all_read: false,
             to_resend: BTreeMap::new(),
             next: None,
@@ -154,8 +158,8 @@ impl<'a> LineSubmitter<'a> {
                 }
                 line = self.source.lines.recv(), if can_read => match line {
                     Some(Ok(line)) => {
-                        if let (0, Some(command)) = (self.last_line, &line.command) {
-                            self.examine_first(command).await;
+                        if let Some(command) = &line.command {
+                            self.examine(command).await;
                         }
                         self.on_line(line)?;
                     }
@@ -194,14 +198,19 @@ impl<'a> LineSubmitter<'a> {
 
     /// Takes the routing keys from the calls if a sharded group runs a typed plugin. If that cannot be found out, the
     /// commands report the error.
-    async fn examine_first(&mut self, command: &[u8]) {
-        if command.starts_with(br#"{"routing_key":"#) || command.starts_with(br#"{"key":"#) {
+    async fn examine(&mut self, command: &[u8]) {
+        if self.last_line == 0
+            && (command.starts_with(br#"{"routing_key":"#) || command.starts_with(br#"{"key":"#))
+        {
             note(
                 "note: the lines are sent as commands; to load the rows of `table export`, use `quorate table import`",
             );
         }
+        if self.last_line >= EXAMINED_LINES_MAX || self.has_typed_line || !request::is_typed(command) {
+            return;
+        }
+        self.has_typed_line = true;
         if matches!(self.keys, LineKeys::Same(None))
-            && request::is_typed(command)
             && let Ok(ranges) = self.client.group(self.group).range_map().await
             && ranges.partitioning().is_some()
             && let Ok(Outcome::Reply(json)) =

@@ -51,7 +51,7 @@ const SKIPPED_COMMANDS: [(&str, &str); 9] = [
     ("quorate plugin build", "`cargo xtask test` has built the same; `first_plugins` builds others"),
 ];
 /// Pages whose commands are not run here, each with the reason.
-const PAGES_TESTED_ELSEWHERE: [(&str, &str); 26] = [
+const PAGES_TESTED_ELSEWHERE: [(&str, &str); 27] = [
     ("docs/users.md", "`security::users` follows it"),
     ("docs/operate/sso.md", "`security::users` follows it"),
     ("docs/sagas.md", "`authoring::saga` follows it"),

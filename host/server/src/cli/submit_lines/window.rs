@@ -21,7 +21,8 @@ impl Window {
     /// Records the answer to a command, which was the last of `in_flight` when it was sent. At most, the window
     /// doubles with each round trip.
     pub(super) fn answered(&mut self, in_flight: usize, latency: Duration) {
-        let affordable = in_flight as u128 * self.latency_goal.as_nanos() / latency.as_nanos().max(1);
+        let affordable =
+            (in_flight as u128 * self.latency_goal.as_nanos()).div_ceil(latency.as_nanos().max(1));
         self.commands = usize::try_from(affordable).unwrap_or(usize::MAX).clamp(1, self.commands + 1);
     }
 }
@@ -53,6 +54,6 @@ mod tests {
 
     #[test]
     fn fast_commands_fill_the_pipeline_even_from_afar() {
-        assert!(run(300, |_| 0).1 >= 256);
+        assert!(run(1_000, |_| 0).1 >= 256);
     }
 }
