@@ -48,7 +48,10 @@ fn check_outcome(expected_outcome: &ExpectedOutcome, call: &Call) -> CheckResult
         (ExpectedOutcome::Result(expected), Outcome::Reply(actual)) => typed::has_result(actual, expected),
         (ExpectedOutcome::Code(expected), Outcome::Rejection(actual)) => typed::has_code(actual, expected),
         (ExpectedOutcome::Trapped(text), Outcome::Trapped(trap)) => {
-            trap.to_string().contains(text) || call.logs.iter().any(|line| line.message.contains(text))
+            // The indented lines name the method and its functions, and would match whatever the cause.
+            let message = trap.to_string();
+            message.split("\n    ").next().is_some_and(|cause| cause.contains(text))
+                || call.logs.iter().any(|line| line.message.contains(text))
         }
         _ => false,
     };
