@@ -88,7 +88,7 @@ function missingIntl(fail: (error: Error) => void): object {
   const member = (name: string) =>
     function (_locales: unknown, options?: { timeZone?: unknown }): never {
       const error = unsupported(`Intl.${name}`);
-      if (options && "timeZone" in options && !/^[+-]/.test(String(options.timeZone))) fail(error);
+      if (typeof options?.timeZone === "string" && !/^[+-]/.test(options.timeZone)) fail(error);
       throw error;
     };
   return new Proxy({}, { get: (_, name) => member(String(name)) });

@@ -42,7 +42,7 @@ const missingIntl = new Proxy(
           refuse(`Intl.${String(name)}`);
         } catch (error) {
           // Packages catch this error and continue with NaN, unless the time zone is an offset.
-          if (options && "timeZone" in options && !/^[+-]/.test(options.timeZone)) failCall(error);
+          if (typeof options?.timeZone === "string" && !/^[+-]/.test(options.timeZone)) failCall(error);
           throw error;
         }
       },
