@@ -1,6 +1,6 @@
 //! The request and result types of paging.
 
-use crate::cursor::Position;
+use crate::Bytes;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
@@ -43,33 +43,31 @@ pub struct Entry<K, V> {
 #[schemars(inline)]
 pub struct Cursor(#[schemars(with = "String")] pub(crate) Interval);
 
-/// The positions in a cursor, or in `START..END`. In the scan's direction, a page follows `start`, and does
+/// The encoded keys in a cursor, or in `START..END`. In the scan's direction, a page follows `start`, and does
 /// not pass `end`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Interval {
-    pub(crate) start: Option<Position>,
-    pub(crate) end: Option<Position>,
+    pub(crate) start: Option<Bytes>,
+    pub(crate) end: Option<Bytes>,
 }
 
 impl Interval {
     fn parse(text: &str) -> Option<Self> {
         Some(match text.split_once("..") {
-            None => Self { start: Some(Position::parse(text)?), end: None },
+            None => Self { start: Some(text.parse().ok()?), end: None },
             Some((_, "")) => return None,
-            Some(("", end)) => Self { start: None, end: Some(Position::parse(end)?) },
-            Some((start, end)) => {
-                Self { start: Some(Position::parse(start)?), end: Some(Position::parse(end)?) }
-            }
+            Some(("", end)) => Self { start: None, end: Some(end.parse().ok()?) },
+            Some((start, end)) => Self { start: Some(start.parse().ok()?), end: Some(end.parse().ok()?) },
         })
     }
 }
 
 impl Serialize for Interval {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let empty = Position::default();
+        let empty = Bytes::default();
         let start = self.start.as_ref().unwrap_or(&empty);
         match &self.end {
-            None => serializer.serialize_str(&start.to_string()),
+            None => start.serialize(serializer),
             Some(end) => serializer.collect_str(&format_args!("{start}..{end}")),
         }
     }

@@ -1,13 +1,7 @@
 //! Selects the store keys of a scan, and reads its rows. This is the non-generic part of scans, which is
 //! compiled only once.
 
-use crate::{
-    Cursor, PageRequest, View,
-    cursor::{Position, Source},
-    layout,
-    page::Interval,
-    raw,
-};
+use crate::{Bytes, Cursor, PageRequest, View, cursor::Source, layout, page::Interval, raw};
 use std::borrow::Cow;
 
 /// The maximum total size of the stored values in a page of more than one row.
@@ -77,22 +71,21 @@ impl<'a> Selection<'a> {
             .after
             .as_ref()
             .map_or((None, None), |Cursor(both)| (both.start.as_ref(), both.end.as_ref()));
-        let is_valid = |position: &Position| {
-            self.base_bytes + position.parts.len() <= layout::KEY_BYTES_MAX && source.accepts(position)
+        let key = |cursor: &Bytes| {
+            let key = source.position(cursor).map(|parts| self.key(parts));
+            key.filter(|key| key.len() <= layout::KEY_BYTES_MAX).ok_or(())
         };
-        if !start.into_iter().chain(end).all(is_valid) {
+        let [Ok(after), Ok(through)] = [start, end].map(|cursor| cursor.map(key).transpose()) else {
             self.view.has_invalid_cursor.set(true);
             return None;
-        }
-        let [after, through] =
-            [start, end].map(|position| position.map(|position| self.key(&position.parts)));
+        };
         let limit = u32::from(request.limit.unwrap_or_default().0);
         let (mut count, mut bytes, mut last) = (0, 0, Vec::new());
         for pair in self.pairs(after, through, limit + 1) {
             let Some((key, row)) = self.row(&pair) else { continue };
             bytes += row.len();
             if count == limit || count > 0 && bytes > PAGE_BYTES_MAX {
-                let start = Some(source.position(last.split_off(self.base_bytes)));
+                let start = Some(source.cursor(last.split_off(self.base_bytes)));
                 return Some(Cursor(Interval { start, end: None }));
             }
             add(key, &row);

@@ -119,7 +119,7 @@ impl<'a> Cells<'a> {
                 AmbiguousOffset::Unambiguous { offset } => offset,
                 _ => {
                     return Err(
-                        "which the time zone skips or repeats when its clocks change; add the offset".into()
+                        "which the time zone skips or repeats when its clocks change; add the offset".into(),
                     );
                 }
             },

@@ -2,8 +2,6 @@ package typed
 
 import (
 	"encoding/base64"
-	"encoding/binary"
-	"encoding/hex"
 	"hash/fnv"
 	"strings"
 
@@ -16,18 +14,18 @@ const (
 	booleanPartBytes = 2
 )
 
-// cursorSuffix returns the separator and the tag that end the cursors of the range's table or index.
-func (r Range[K, V]) cursorSuffix() string {
-	names := r.table.name
-	if r.index != nil {
-		names += "\x00" + r.index.name
-		for _, field := range r.index.layout().fields {
-			names += "\x00" + field.name
-		}
+// cursorTag tells an index from others whose fields have the same types. A table has none.
+func (r Range[K, V]) cursorTag() string {
+	if r.index == nil {
+		return ""
+	}
+	names := r.table.name + "\x00" + r.index.name
+	for _, field := range r.index.layout().fields {
+		names += "\x00" + field.name
 	}
 	hash := fnv.New32a()
 	hash.Write([]byte(names))
-	return "~" + hex.EncodeToString(binary.BigEndian.AppendUint32(nil, hash.Sum32()))
+	return string(hash.Sum(nil))
 }
 
 // cursorParts returns the types of the parts of a position.
@@ -52,7 +50,7 @@ func (r Range[K, V]) cursorParts() (types []codec.IndexType) {
 }
 
 func (r Range[K, V]) encodeCursor(position string) *string {
-	cursor := base64.StdEncoding.EncodeToString([]byte(position)) + r.cursorSuffix()
+	cursor := base64.StdEncoding.EncodeToString([]byte(position + r.cursorTag()))
 	return &cursor
 }
 
@@ -77,11 +75,15 @@ func hasParts(position string, types []codec.IndexType) bool {
 }
 
 // parseCursors returns the store keys of a cursor, or of the two in START..END. The key of an absent cursor is empty.
-func parseCursors(base, text, suffix string, types []codec.IndexType) (after, through string, ok bool) {
+func parseCursors(base, text, tag string, types []codec.IndexType) (after, through string, ok bool) {
 	key := func(cursor string) (string, bool) {
-		position, ok := codec.ParseBase64(strings.TrimSuffix(cursor, suffix))
-		storeKey := base + string(position)
-		return storeKey, cursor == "" || ok && !tooLong(storeKey) && hasParts(storeKey[len(base):], types)
+		decoded, ok := codec.ParseBase64(cursor)
+		position := string(decoded)
+		// Older SDKs wrote no tag.
+		if !hasParts(position, types) {
+			position = strings.TrimSuffix(position, tag)
+		}
+		return base + position, cursor == "" || ok && !tooLong(base+position) && hasParts(position, types)
 	}
 	first, last, hasEnd := strings.Cut(text, "..")
 	if hasEnd {

@@ -2,7 +2,7 @@
 
 import { type Binary, u32 } from "./binary.ts";
 import type { Codecs } from "./codecs.ts";
-import { cursorFormat } from "./cursors.ts";
+import { indexCursors } from "./cursors.ts";
 import { expected, within } from "./errors.ts";
 import { KEY_BYTES_MAX } from "./host.ts";
 import { type JsonSchema, type JsonSchemas, jsonType } from "./json-schema.ts";
@@ -181,7 +181,7 @@ export function compileIndex(table: CompiledTable, name: string, index: unknown,
     fields,
     subject: `index ${name} of table ${table.name}`,
     keys: lookupKeys(fields),
-    cursors: cursorFormat(
+    cursors: indexCursors(
       [table.name, name, ...names],
       [...fields.map(({ type }) => type), ...(isUnique ? [] : table.keys.types)],
     ),

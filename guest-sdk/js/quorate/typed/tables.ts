@@ -1,6 +1,6 @@
 import { type Binary, fromBytes, fromUtf8, NO_BYTES, toBytes, u32 } from "./binary.ts";
 import type { Codecs } from "./codecs.ts";
-import { cursorFormat, type Cursors, writeCursor } from "./cursors.ts";
+import { type Cursors, writeCursor } from "./cursors.ts";
 import { invalid, Mismatch } from "./errors.ts";
 import { reviver } from "./generators.ts";
 import { type Host, type Pair, Store } from "./host.ts";
@@ -123,7 +123,7 @@ export function compileTable(name: string, table: Table, codecs: Codecs) {
   const [validateKey, row] = [codecs.keyValidator(table.key, keyJson), codecs.stored(table.row)];
   const smallKey = keys.isInteger ? smallKeyOf(tag) : undefined;
   const checked = checkedRows(table, keys, row.json, codecs);
-  const cursors = cursorFormat([name], keys.types);
+  const cursors = { tag: "", parts: keys.types };
   return { name, subject, tag, keyJson, keys, cursors, decodeKey, smallKey, validateKey, row, checked };
 }
 

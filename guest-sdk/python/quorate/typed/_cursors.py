@@ -17,15 +17,16 @@ _FIXED_PARTS = {"integer": ((INTEGER, b"\x03"), 9), "boolean": ((b"\x04",), 2)}
 class Cursors:
     """Writes and reads the cursors of one table or index."""
 
-    def __init__(self, label: str, names: Iterable[str], types: Iterable[str]) -> None:
-        """`names` are those of the table, and of any index and its fields. `types` are those of a position's parts."""
+    def __init__(self, label: str, types: Iterable[str], index_names: Iterable[str] | None = None) -> None:
+        """`types` are those of a position's parts. For an index, pass the names of its table, itself and its fields."""
         tag = _FNV_OFFSET_BASIS
-        for byte in "\0".join(names).encode():
+        for byte in "\0".join(index_names or ()).encode():
             tag = (tag ^ byte) * _FNV_PRIME % 2**32
-        self._label, self._suffix, self._types = label, f"~{tag:08x}", tuple(types)
+        self._label, self._types = label, tuple(types)
+        self._tag = b"" if index_names is None else tag.to_bytes(4)
 
     def write(self, position: bytes) -> str:
-        return _json.encode_bytes(position) + self._suffix
+        return _json.encode_bytes(position + self._tag)
 
     def narrow(self, base: bytes, start: bytes, end: bytes, after: str, reverse: bool) -> tuple[bytes, bytes]:
         """Returns the part of an interval that `after` selects: a cursor, or `START..END`."""
@@ -40,9 +41,11 @@ class Cursors:
 
     def _store_key(self, base: bytes, cursor: str) -> bytes:
         with suppress(Mismatch):
-            position = _json.decode_bytes(cursor.removesuffix(self._suffix))
-            if len(base) + len(position) <= KEY_BYTES_MAX and self._has_parts(position):
-                return base + position
+            decoded = _json.decode_bytes(cursor)
+            # Older SDKs wrote no tag.
+            for position in (decoded.removesuffix(self._tag), decoded):
+                if len(base) + len(position) <= KEY_BYTES_MAX and self._has_parts(position):
+                    return base + position
         raise InvalidArguments(f"after: expected the `next` of a page of {self._label}, or START..END", field="after")
 
     def _has_parts(self, position: bytes) -> bool:

@@ -130,7 +130,7 @@ class Index(Generic[K, V, Values]):
         self._layout = self._layout or Layout(self._table.name, self.name, self._is_unique, types)
         self._values = _keys.PartsEncoder([_value_encoder(kind, codec.encode) for kind, codec in fields.values()])
         parts = [*types.values(), *([] if self._is_unique else self._table._key.types)]
-        self._cursors = Cursors(self._label, [self._table.name, self.name, *types], parts)
+        self._cursors = Cursors(self._label, parts, [self._table.name, self.name, *types])
         described = [{"name": name, "type": kind} for name, kind in types.items()]
         return self._layout, {"fields": described, "unique": self._is_unique}
 

@@ -189,7 +189,7 @@ class Table(Declaration, Generic[K, V]):
         self._small_infix = self._infix + SMALL_PREFIX
         self._pack_small = Struct(f">{len(self._small_infix)}sI").pack
         self._read = row_reader(self._row)
-        self._cursors = Cursors(f"the table `{self.name}`", [self.name], self._key.types)
+        self._cursors = Cursors(f"the table `{self.name}`", self._key.types)
         self._row_label = f"row for the table `{self.name}`"
         return {"key": self._key.codec.schema, "row": self._row.schema}
 
