@@ -243,7 +243,7 @@ def test_a_page_ends_early_by_the_size_of_its_rows() -> None:
         group.call(Probe.put_order, "r", id, Order("s" * 4000, id, True))
     first = group.call(Probe.orders_by_paid, "r", True)
     second = group.call(Probe.orders_by_paid, "r", True, first.next)
-    assert (len(first.rows), first.next) == (16, "BAEBgAAAAAAAAA98o3CL")
+    assert (len(first.rows), first.next) == (16, "BAEBgAAAAAAAAA8=")
     assert ([row.key for row in second.rows], second.next) == ([16, 17, 18, 19], None)
 
 

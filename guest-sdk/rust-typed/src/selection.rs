@@ -71,21 +71,21 @@ impl<'a> Selection<'a> {
             .after
             .as_ref()
             .map_or((None, None), |Cursor(both)| (both.start.as_ref(), both.end.as_ref()));
-        let key = |cursor: &Bytes| {
-            let key = source.position(cursor).map(|parts| self.key(parts));
-            key.filter(|key| key.len() <= layout::KEY_BYTES_MAX).ok_or(())
+        let is_valid = |cursor: &Bytes| {
+            self.base_bytes + cursor.len() <= layout::KEY_BYTES_MAX && source.accepts(cursor)
         };
-        let [Ok(after), Ok(through)] = [start, end].map(|cursor| cursor.map(key).transpose()) else {
+        if !start.into_iter().chain(end).all(is_valid) {
             self.view.has_invalid_cursor.set(true);
             return None;
-        };
+        }
+        let [after, through] = [start, end].map(|cursor| cursor.map(|cursor| self.key(cursor)));
         let limit = u32::from(request.limit.unwrap_or_default().0);
         let (mut count, mut bytes, mut last) = (0, 0, Vec::new());
         for pair in self.pairs(after, through, limit + 1) {
             let Some((key, row)) = self.row(&pair) else { continue };
             bytes += row.len();
             if count == limit || count > 0 && bytes > PAGE_BYTES_MAX {
-                let start = Some(source.cursor(last.split_off(self.base_bytes)));
+                let start = Some(last.split_off(self.base_bytes).into());
                 return Some(Cursor(Interval { start, end: None }));
             }
             add(key, &row);

@@ -2,7 +2,6 @@ package typed
 
 import (
 	"encoding/base64"
-	"hash/fnv"
 	"strings"
 
 	"quorate/internal/codec"
@@ -13,20 +12,6 @@ const (
 	integerPartBytes = 9
 	booleanPartBytes = 2
 )
-
-// cursorTag tells an index from others whose fields have the same types. A table has none.
-func (r Range[K, V]) cursorTag() string {
-	if r.index == nil {
-		return ""
-	}
-	names := r.table.name + "\x00" + r.index.name
-	for _, field := range r.index.layout().fields {
-		names += "\x00" + field.name
-	}
-	hash := fnv.New32a()
-	hash.Write([]byte(names))
-	return string(hash.Sum(nil))
-}
 
 // cursorParts returns the types of the parts of a position.
 func (r Range[K, V]) cursorParts() (types []codec.IndexType) {
@@ -49,8 +34,8 @@ func (r Range[K, V]) cursorParts() (types []codec.IndexType) {
 	return types
 }
 
-func (r Range[K, V]) encodeCursor(position string) *string {
-	cursor := base64.StdEncoding.EncodeToString([]byte(position + r.cursorTag()))
+func encodeCursor(position string) *string {
+	cursor := base64.StdEncoding.EncodeToString([]byte(position))
 	return &cursor
 }
 
@@ -75,14 +60,10 @@ func hasParts(position string, types []codec.IndexType) bool {
 }
 
 // parseCursors returns the store keys of a cursor, or of the two in START..END. The key of an absent cursor is empty.
-func parseCursors(base, text, tag string, types []codec.IndexType) (after, through string, ok bool) {
+func parseCursors(base, text string, types []codec.IndexType) (after, through string, ok bool) {
 	key := func(cursor string) (string, bool) {
 		decoded, ok := codec.ParseBase64(cursor)
 		position := string(decoded)
-		// Older SDKs wrote no tag.
-		if !hasParts(position, types) {
-			position = strings.TrimSuffix(position, tag)
-		}
 		return base + position, cursor == "" || ok && !tooLong(base+position) && hasParts(position, types)
 	}
 	first, last, hasEnd := strings.Cut(text, "..")

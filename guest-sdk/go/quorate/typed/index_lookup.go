@@ -45,7 +45,7 @@ func (r Range[K, V]) pageIndexed(ctx Reader, start, end string, limit int) (page
 	last, size := "", 0
 	for found := range r.index.rows(ctx.indexes(), route, scan(start, end, limit+1, r.reverse)) {
 		if size += len(found.stored); isFull(len(page.Rows), limit, size) {
-			page.Next = r.encodeCursor(last[len(r.index.layout().base(route)):])
+			page.Next = encodeCursor(last[len(r.index.layout().base(route)):])
 			break
 		}
 		last = found.entry

@@ -130,7 +130,7 @@ func (r Range[K, V]) Page(ctx Reader, request PageRequest) (page Page[K, V], _ e
 	base := r.base(ctx)
 	start, end := base+r.start, base+r.end
 	if request.After != nil {
-		after, through, ok := parseCursors(base, *request.After, r.cursorTag(), r.cursorParts())
+		after, through, ok := parseCursors(base, *request.After, r.cursorParts())
 		if !ok {
 			return page, InvalidArgument("after", "expected the cursor of a page of the same table or index, or START..END")
 		}
@@ -156,7 +156,7 @@ func (r Range[K, V]) Page(ctx Reader, request PageRequest) (page Page[K, V], _ e
 	last, size := "", 0
 	for key, stored := range scan(start, end, limit+1, r.reverse) {
 		if size += len(stored); isFull(len(page.Rows), limit, size) {
-			page.Next = r.encodeCursor(last)
+			page.Next = encodeCursor(last)
 			break
 		}
 		last = key[len(base):]

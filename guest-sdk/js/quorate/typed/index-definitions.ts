@@ -2,7 +2,6 @@
 
 import { type Binary, u32 } from "./binary.ts";
 import type { Codecs } from "./codecs.ts";
-import { indexCursors } from "./cursors.ts";
 import { expected, within } from "./errors.ts";
 import { KEY_BYTES_MAX } from "./host.ts";
 import { type JsonSchema, type JsonSchemas, jsonType } from "./json-schema.ts";
@@ -181,10 +180,7 @@ export function compileIndex(table: CompiledTable, name: string, index: unknown,
     fields,
     subject: `index ${name} of table ${table.name}`,
     keys: lookupKeys(fields),
-    cursors: indexCursors(
-      [table.name, name, ...names],
-      [...fields.map(({ type }) => type), ...(isUnique ? [] : table.keys.types)],
-    ),
+    cursorParts: [...fields.map(({ type }) => type), ...(isUnique ? [] : table.keys.types)],
     /** Follows the route in the store keys of entries and violations. */
     tag: ENTRY + text(table.name) + text(name),
     label: indexLabel(table.name, name, isUnique, fields),

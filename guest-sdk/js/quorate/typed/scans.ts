@@ -1,7 +1,7 @@
 // Bounds and pages, which tables and indexes share.
 
 import { type Binary, fromBytes } from "./binary.ts";
-import { type CursorFormat, type Cursors, parseCursors, writeCursor } from "./cursors.ts";
+import { type Cursors, parseCursors, type PartType } from "./cursors.ts";
 import { invalid, invalidArguments, Mismatch } from "./errors.ts";
 import { KEY_BYTES_MAX, type Pair, type Store, successor } from "./host.ts";
 import { AFTER_ALL_PARTS } from "./keys.ts";
@@ -44,7 +44,7 @@ export interface Order {
   subject: string;
   /** Throws a Mismatch. */
   keys: { encodePrefix(parts: unknown): Binary };
-  cursors: CursorFormat;
+  cursorParts: readonly PartType[];
 }
 
 function encodeOption({ subject, keys }: Order, option: string, value: unknown): Binary {
@@ -135,7 +135,7 @@ export function readPage<P extends Pair>(
     for (const pair of pairs) {
       valueBytes += pair.value.length;
       if (last && (rows.length === limit || valueBytes > PAGE_VALUE_BYTES_MAX)) {
-        return { rows, next: writeCursor(order.cursors, fromBytes(last.key).slice(baseBytes)) };
+        return { rows, next: btoa(fromBytes(last.key).slice(baseBytes)) };
       }
       rows.push(source.decode(pair, baseBytes));
       last = pair;

@@ -1,6 +1,6 @@
 import { type Binary, fromBytes, fromUtf8, NO_BYTES, toBytes, u32 } from "./binary.ts";
 import type { Codecs } from "./codecs.ts";
-import { type Cursors, writeCursor } from "./cursors.ts";
+import type { Cursors } from "./cursors.ts";
 import { invalid, Mismatch } from "./errors.ts";
 import { reviver } from "./generators.ts";
 import { type Host, type Pair, Store } from "./host.ts";
@@ -123,8 +123,8 @@ export function compileTable(name: string, table: Table, codecs: Codecs) {
   const [validateKey, row] = [codecs.keyValidator(table.key, keyJson), codecs.stored(table.row)];
   const smallKey = keys.isInteger ? smallKeyOf(tag) : undefined;
   const checked = checkedRows(table, keys, row.json, codecs);
-  const cursors = { tag: "", parts: keys.types };
-  return { name, subject, tag, keyJson, keys, cursors, decodeKey, smallKey, validateKey, row, checked };
+  const cursorParts = keys.types;
+  return { name, subject, tag, keyJson, keys, cursorParts, decodeKey, smallKey, validateKey, row, checked };
 }
 
 export type CompiledTable = ReturnType<typeof compileTable>;
@@ -210,7 +210,7 @@ export class TableAccess implements TableWriter<unknown, unknown>, Rows<Pair> {
     if (!this.table.checked) return undefined;
     const bounds = keyRange(this.store, this.table, base, options, cursors);
     const page = this.checkedScan(bounds, limit, options.reverse ?? false, base.length);
-    const next = page?.next ? writeCursor(this.table.cursors, fromBytes(page.next).slice(base.length)) : undefined;
+    const next = page?.next ? btoa(fromBytes(page.next).slice(base.length)) : undefined;
     return page && lazyPage(page.table, page.rows, next);
   }
 

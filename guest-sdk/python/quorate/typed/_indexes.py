@@ -7,7 +7,7 @@ from typing import Any, ClassVar, Generic, TypeVar
 
 from .._host import store
 from ..store import KEY_BYTES_MAX, PAGE_PAIRS
-from . import _index_fields, _keys
+from . import _index_fields, _json, _keys
 from ._codec import Convert, Schema, defining
 from ._context import Context, Migration, QueryContext
 from ._cursors import Cursors
@@ -118,7 +118,7 @@ class Index(Generic[K, V, Values]):
             if (stored := get(table_base + key)) is not None:
                 size += len(stored)
                 if len(rows) == limit or (rows and size > PAGE_BYTES_MAX):
-                    return Page(rows, self._cursors.write(last[len(base) :]))
+                    return Page(rows, _json.encode_bytes(last[len(base) :]))
                 rows.append(Row(*self._load(key, stored)))
                 last = entry
         return Page(rows)
@@ -130,7 +130,7 @@ class Index(Generic[K, V, Values]):
         self._layout = self._layout or Layout(self._table.name, self.name, self._is_unique, types)
         self._values = _keys.PartsEncoder([_value_encoder(kind, codec.encode) for kind, codec in fields.values()])
         parts = [*types.values(), *([] if self._is_unique else self._table._key.types)]
-        self._cursors = Cursors(self._label, parts, [self._table.name, self.name, *types])
+        self._cursors = Cursors(self._label, parts)
         described = [{"name": name, "type": kind} for name, kind in types.items()]
         return self._layout, {"fields": described, "unique": self._is_unique}
 

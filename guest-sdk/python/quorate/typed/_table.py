@@ -8,7 +8,7 @@ from typing import Any, Generic, TypeVar, get_args
 from .._host import store
 from ..ranges import position_of
 from ..store import PAGE_PAIRS
-from . import _entries, _keys
+from . import _entries, _json, _keys
 from ._codec import Schema, derive, stored_form
 from ._compiler import compiled
 from ._context import Context, Migration, QueryContext
@@ -126,7 +126,7 @@ class Table(Declaration, Generic[K, V]):
         for location, stored in scan(start, end, reverse, limit + 1):
             size += len(stored)
             if len(rows) == limit or (rows and size > PAGE_BYTES_MAX):
-                return Page(rows, self._cursors.write(self._key.encode(rows[-1].key)))
+                return Page(rows, _json.encode_bytes(self._key.encode(rows[-1].key)))
             key = self._load_key(location, offset)
             rows.append(Row(key, self._load(self._read, key, stored)))
         return Page(rows)
