@@ -21,9 +21,12 @@ impl Window {
     /// Records the answer to a command, which was the last of `in_flight` when it was sent. At most, the window
     /// doubles with each round trip.
     pub(super) fn answered(&mut self, in_flight: usize, latency: Duration) {
-        let affordable =
-            (in_flight as u128 * self.latency_goal.as_nanos()).div_ceil(latency.as_nanos().max(1));
-        self.commands = usize::try_from(affordable).unwrap_or(usize::MAX).clamp(1, self.commands + 1);
+        if latency <= self.latency_goal {
+            self.commands += 1;
+            return;
+        }
+        let affordable = in_flight as u128 * self.latency_goal.as_nanos() / latency.as_nanos();
+        self.commands = usize::try_from(affordable).unwrap_or(in_flight).max(1);
     }
 }
 
