@@ -109,30 +109,10 @@ fn outcome(outcome: Outcome, fuel: u64) -> v1::Outcome {
     v1::Outcome { result: Some(result), fuel }
 }
 
-/// Like [`outcome`], but a trap names the method that `trapped_request` calls.
-fn request_outcome(mut result: Outcome, fuel: u64, trapped_request: Option<&[u8]>) -> v1::Outcome {
-    if let (Outcome::Trapped(trap), Some(request)) = (&mut result, trapped_request) {
-        trap.message = with_method(std::mem::take(&mut trap.message), request);
-    }
-    outcome(result, fuel)
-}
-
-/// Begins a trap's message with the method, if `request` is a typed one. Replicas cannot, because they parse no request.
-pub(super) fn with_method(message: String, request: &[u8]) -> String {
-    match quorate_schema::browse::labels::method(request) {
-        Some(method) => format!("in method {method}: {message}"),
-        None => message,
-    }
-}
-
 pub(super) fn submitted(submitted: AppliedCommand) -> v1::SubmitResponse {
     v1::SubmitResponse {
         position: Some(position(submitted.position)),
-        outcome: Some(request_outcome(
-            submitted.outcome,
-            submitted.fuel,
-            submitted.trapped_request.as_deref(),
-        )),
+        outcome: Some(outcome(submitted.outcome, submitted.fuel)),
         repeated: submitted.is_duplicate,
     }
 }
@@ -157,7 +137,7 @@ pub(super) fn opened_session(outcome: Outcome) -> Result<v1::OpenSessionResponse
 pub(super) fn queried(queried: QueryResult, range: Option<GroupId>) -> v1::QueryResponse {
     v1::QueryResponse {
         applied: queried.applied,
-        outcome: Some(request_outcome(queried.outcome, queried.fuel, queried.trapped_request.as_deref())),
+        outcome: Some(outcome(queried.outcome, queried.fuel)),
         range: range.map(|range| range.0),
     }
 }

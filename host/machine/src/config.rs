@@ -1,6 +1,6 @@
 //! Defines the engine's configuration.
 
-use crate::{Diagnostics, check::PluginLimits, code_cache::CodeCacheConfig};
+use crate::{Diagnostics, Labels, check::PluginLimits, code_cache::CodeCacheConfig};
 use quorate_replica::ports::TABLE_ELEMENTS_MAX;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ const GIB: u64 = 1 << 30;
 /// The configuration of a node's engine.
 ///
 /// These settings bound the engine's resource usage. None of them affects the outcome of a command.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct EngineConfig {
     /// The limits on a plugin's size and complexity, checked at upload.
     pub plugin: PluginLimits,
@@ -50,6 +50,8 @@ pub struct EngineConfig {
     /// an earlier one. `None` disables this cache. All tenants share it, and could detect each other's code
     /// by timing.
     pub function_cache_bytes_max: Option<usize>,
+    /// For nodes: lets a trap name its method.
+    pub labels: Option<Labels>,
     /// For local runs: explains traps, and can profile fuel.
     pub diagnostics: Option<Diagnostics>,
     /// Whether a plugin is compiled on several threads.
@@ -84,6 +86,7 @@ impl Default for EngineConfig {
             verify_rewinds: false,
             code_cache: None,
             function_cache_bytes_max: None,
+            labels: None,
             diagnostics: None,
             parallel_compilation: true,
             apply_ticks_max: 600,

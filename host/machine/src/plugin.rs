@@ -227,6 +227,10 @@ impl Plugin for CompiledPlugin {
         self.inner.checked.imports_user
     }
 
+    fn method(&self, request: &[u8]) -> Option<String> {
+        (self.inner.config.labels?.method)(request)
+    }
+
     fn imports_caller(&self) -> bool {
         self.inner.checked.imports_caller
     }

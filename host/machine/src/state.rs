@@ -1,8 +1,8 @@
 //! Holds the host-side state of an instance and of its current call.
 
 use crate::{
-    byte_arena::ByteArena, diagnostics::CallTrace, memory::MemoryLimiter, random::RandomStream,
-    stdio::StdioBuffer,
+    byte_arena::ByteArena, diagnostics::CallTrace, labels::ScheduledCall, memory::MemoryLimiter,
+    random::RandomStream, stdio::StdioBuffer,
 };
 use bytes::Bytes;
 use quorate_replica::{
@@ -116,6 +116,8 @@ pub(crate) struct HostState {
     pub(crate) exceeded_limit: Option<&'static str>,
     /// How often the current call has read a clock.
     pub(crate) clock_reads: u64,
+    /// Set while a timer runs, if the engine has labels.
+    pub(crate) scheduled: Option<ScheduledCall>,
     /// `None` unless the engine has diagnostics.
     pub(crate) trace: Option<Box<CallTrace>>,
     /// Set if a host function aborted the current call.
@@ -167,6 +169,7 @@ impl HostState {
             source: None,
             exceeded_limit: None,
             clock_reads: 0,
+            scheduled: None,
             trace: None,
             abort_reason: None,
         }

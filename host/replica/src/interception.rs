@@ -77,6 +77,10 @@ impl<I: Interceptor> Plugin for InterceptedPlugin<I> {
         self.plugin.imports_caller()
     }
 
+    fn method(&self, request: &[u8]) -> Option<String> {
+        self.plugin.method(request)
+    }
+
     fn state_version(&self) -> u32 {
         self.plugin.state_version()
     }

@@ -184,7 +184,7 @@ impl Observer {
                 Ok((call, trapped))
             })?
         };
-        Ok(bounds::enforce(call, &start.limits, budget).with_request(Some(request)))
+        Ok(bounds::enforce(call, &start.limits, budget).with_method(start.plugin.as_ref(), Some(request)))
     }
 
     /// Queries a store machine, reusing the previous query's instance if possible.

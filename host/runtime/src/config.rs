@@ -121,6 +121,8 @@ macro_rules! node_config {
             /// author saves a file. It then caches compiled functions, and deletes unused plugins within
             /// minutes instead of hours.
             pub develops_plugin: bool,
+            /// The conventions of typed plugins, with which a trap names its method.
+            pub plugin_labels: Option<quorate_machine::Labels>,
             /// The keys that are set to `"auto"`. Their fields hold the defaults until the node starts.
             pub auto: BTreeSet<&'static str>,
             /// Whether `plugin_instances_max` was set explicitly. If not, it is lowered to fit the address space.
@@ -175,6 +177,7 @@ macro_rules! node_config {
                     release: env!("CARGO_PKG_VERSION"),
                     finalizes_upgrades: false,
                     develops_plugin: false,
+                    plugin_labels: None,
                     auto: BTreeSet::new(),
                     plugin_instances_fixed: false,
                     $($($field: <$type as Setting>::from_raw(default_value!($default)),)+)+

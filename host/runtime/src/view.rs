@@ -29,8 +29,6 @@ pub struct QueryResult {
     pub outcome: Outcome,
     /// The fuel consumed.
     pub fuel: u64,
-    /// The query, if it trapped.
-    pub trapped_request: Option<Bytes>,
 }
 
 /// A request to create a group.

@@ -92,13 +92,7 @@ mod tests {
         let outcome = Outcome::Reply(vec![7; bytes].into());
         command_answer(
             sequence,
-            Ok(AppliedCommand {
-                position: Position::default(),
-                outcome,
-                fuel: 1,
-                trapped_request: None,
-                is_duplicate: false,
-            }),
+            Ok(AppliedCommand { position: Position::default(), outcome, fuel: 1, is_duplicate: false }),
         )
     }
 

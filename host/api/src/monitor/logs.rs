@@ -1,7 +1,7 @@
 //! A group's recent log lines and traps.
 
 use super::{Call, paging::requested_count};
-use crate::{ApiError, convert};
+use crate::ApiError;
 use quorate_catalog::Group;
 use quorate_proto::v1::{self, monitor_server::Monitor};
 use quorate_replica::ports::LogLevel;
@@ -31,7 +31,7 @@ pub(super) async fn recent(
 
 fn local(call: &Call, group: &Group, only_traps: bool) -> Vec<v1::LogRecord> {
     let (node, records) = (call.local_node().0, call.api.node.monitor.logs(group.id));
-    let to_wire = |LogRecord { time_ms, index, level, message, request }| {
+    let to_wire = |LogRecord { time_ms, index, level, message }| {
         let level = match level {
             Some(LogLevel::Trace) => "trace",
             Some(LogLevel::Debug) => "debug",
@@ -46,7 +46,7 @@ fn local(call: &Call, group: &Group, only_traps: bool) -> Vec<v1::LogRecord> {
             group: group.name.to_string(),
             index,
             level: level.to_owned(),
-            message: convert::with_method(message, &request),
+            message,
         }
     };
     records.into_iter().filter(|record| !only_traps || record.level.is_none()).map(to_wire).collect()

@@ -109,7 +109,7 @@ impl FakeGroup {
             return Err(RequestError::OutcomeUnknown { group, detail: "it was lost" });
         }
         let (position, outcome) = (Position::default(), Outcome::Reply(command));
-        Ok(AppliedCommand { position, outcome, fuel: 5, trapped_request: None, is_duplicate: false })
+        Ok(AppliedCommand { position, outcome, fuel: 5, is_duplicate: false })
     }
 }
 

@@ -19,6 +19,7 @@ pub use profile::{Profile, TableUse};
 pub use stack::Frame;
 pub(crate) use trace::{CallTrace, Subject};
 
+use crate::Labels;
 use quorate_types::PluginDigest;
 use std::{
     collections::BTreeMap,
@@ -28,17 +29,6 @@ use std::{
 
 /// Only this number of a stack's innermost frames is read.
 pub(crate) const FRAMES_MAX: NonZeroUsize = NonZeroUsize::new(1024).unwrap();
-
-/// Functions that know the conventions of typed plugins, of which the engine knows nothing.
-#[derive(Clone, Copy, Debug)]
-pub struct Labels {
-    /// Returns the method that a command or query calls.
-    pub method: fn(&[u8]) -> Option<String>,
-    /// Returns the method that a timer runs, given its ID, and a key and a value that it has read.
-    pub scheduled_method: fn(u64, &[u8], &[u8]) -> Option<String>,
-    /// Returns the table that a store key belongs to.
-    pub table: fn(&[u8]) -> Option<String>,
-}
 
 /// Makes an engine add lines to each trap's message, with the stack, the method and the table operations of the call.
 /// Clones share their profiles.
@@ -69,11 +59,3 @@ impl Diagnostics {
         self.0.profiles.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
-
-impl PartialEq for Diagnostics {
-    fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
-    }
-}
-
-impl Eq for Diagnostics {}

@@ -5,7 +5,10 @@ use super::{
     sampler::{Need, Sampler},
     stack::{self, Line},
 };
-use crate::state::{HostState, Phase};
+use crate::{
+    Labels,
+    state::{HostState, Phase},
+};
 use bytes::Bytes;
 use quorate_replica::{FIRST_UPGRADE_TIMER, REPEATED_UPGRADE_TIMER, ports::Trap};
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
@@ -148,8 +151,8 @@ impl CallTrace {
         let table = self.table(key);
         table.reads += 1;
         table.bytes_read += (key.len() + value.len()) as u64;
-        let scheduled_method = self.inspector.diagnostics.0.labels.scheduled_method;
-        if let Some(method) = self.timer.and_then(|timer| scheduled_method(timer, key, value)) {
+        let Labels { method, scheduled_request, .. } = self.inspector.diagnostics.0.labels;
+        if let Some(method) = self.timer.and_then(|timer| method(scheduled_request(timer, key, value)?)) {
             (self.label, self.timer) = (method_label(&method), None);
         }
     }

@@ -61,6 +61,10 @@ pub(super) fn read(context: &mut Context<'_>, function: &str, key: &GuestBytes) 
         context.data_mut().trace = Some(trace);
     }
     if let Some(value) = &value {
+        if let Some(mut scheduled) = context.data_mut().scheduled.take() {
+            scheduled.record_read(key.as_le_slice(&*context), value);
+            context.data_mut().scheduled = Some(scheduled);
+        }
         fuel::charge(context, fuel::bytes(value.len()))?;
     }
     Ok(value)

@@ -1,7 +1,7 @@
 //! Calls a plugin's handlers for timers and for the outcomes of messages.
 
 use super::{CallOptions, Subject, WasmInstance};
-use crate::state::Phase;
+use crate::{labels::ScheduledCall, state::Phase};
 use bytes::Bytes;
 use quorate_replica::{
     MessageAnswer, OutcomeKind, Overlay,
@@ -58,7 +58,12 @@ impl WasmInstance {
             .ok_or_else(|| HostFault::from_message("a timer fired for a plugin that has no timers"))?;
         let options = self.apply_options(Subject::Timer(id), position);
         let parameters = (position.index, position.ordinal, position.time_ms, id);
-        self.call_handler(&function, parameters, &options, store)
+        self.sandbox.store.data_mut().scheduled =
+            self.plugin.config.labels.map(|labels| ScheduledCall::new(labels, id));
+        let (mut call, store) = self.call_handler(&function, parameters, &options, store)?;
+        call.scheduled_request =
+            self.sandbox.store.data_mut().scheduled.take().and_then(|scheduled| scheduled.request);
+        Ok((call, store))
     }
 
     /// Calls the plugin's `answered` export.

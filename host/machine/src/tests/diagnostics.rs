@@ -12,7 +12,7 @@ use quorate_types::ExecutionVersion;
 /// A command is the name of its method, and the first byte of a key is its table.
 const LABELS: Labels = Labels {
     method: |request| Some(String::from_utf8_lossy(request).into_owned()),
-    scheduled_method: |_, _, _| None,
+    scheduled_request: |_, _, _| None,
     table: |key| key.first().map(|table| char::from(*table).to_string()),
 };
 

@@ -19,8 +19,6 @@ pub struct AppliedCommand {
     pub outcome: Outcome,
     /// The fuel that the command consumed.
     pub fuel: u64,
-    /// The command, if it trapped.
-    pub trapped_request: Option<Bytes>,
     /// Whether an earlier request with the same session ID and sequence number, or the same idempotency key,
     /// already applied the command.
     pub is_duplicate: bool,
@@ -92,7 +90,7 @@ impl AppliedEntry {
         for (ordinal, call) in (0_u32..).zip(commands) {
             let position = Position { index, ordinal, time_ms };
             let fuel = call.fuel_used();
-            let Call { outcome, trapped_request, events, event_key, logs, duplicate_of, .. } = call;
+            let Call { outcome, events, event_key, logs, duplicate_of, .. } = call;
             let original_position = duplicate_of.filter(|_| !planted!(DuplicateReportedAsNew));
             if !events.is_empty() || !logs.is_empty() {
                 let key = submitted.get(ordinal as usize).and_then(|command| command.routing().event_key());
@@ -109,7 +107,6 @@ impl AppliedEntry {
                     position: original_position.unwrap_or(position),
                     outcome,
                     fuel,
-                    trapped_request,
                     is_duplicate: original_position.is_some(),
                 }),
             };

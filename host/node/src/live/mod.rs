@@ -76,8 +76,6 @@ pub struct LiveAnswer {
     pub applied: u64,
     pub outcome: Outcome,
     pub fuel: u64,
-    /// The query, if it trapped.
-    pub trapped_request: Option<Bytes>,
     /// Whether the outcome is the host's refusal, as for a key that has moved. The query is then closed.
     pub is_final: bool,
 }
@@ -324,10 +322,10 @@ impl LiveQueries {
         }
         let is_final = call.outcome.is_closed_to_users()
             || !matches!(call.outcome, Outcome::Reply(_) | Outcome::Rejection(_) | Outcome::Trapped(_));
-        let (fuel, trapped_request) = (call.fuel_used(), call.trapped_request);
+        let fuel = call.fuel_used();
         let answer = (query.last_outcome.as_ref() != Some(&call.outcome)).then(|| {
             let outcome = query.last_outcome.insert(detach(call.outcome)).clone();
-            LiveAnswer { id, applied: batch.applied, outcome, fuel, trapped_request, is_final }
+            LiveAnswer { id, applied: batch.applied, outcome, fuel, is_final }
         });
         if is_final {
             self.close(id);

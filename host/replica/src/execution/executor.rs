@@ -143,7 +143,7 @@ impl<M: EntryMachine> Execution for EntryExecutor<'_, M> {
             self.poison.record_outcome(position.index, &call.outcome);
         }
         self.entry_tables.record(self.tables, self.start, task, position, &call).map_err(tables_fault)?;
-        self.calls.push(call);
+        self.calls.push(call.with_method(self.start.plugin.as_ref(), task.command()));
         Ok(())
     }
 }

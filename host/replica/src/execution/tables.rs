@@ -120,8 +120,8 @@ impl EntryTables {
         let Some(refusal) = refusal else { return call };
         let fuel_before_trap = matches!(refusal, Outcome::Trapped(_)).then(|| call.fuel_used());
         let fuel = if fuel_before_trap.is_some() { limits.fuel_per_command } else { call.fuel };
-        Call { fuel, fuel_before_trap, logs: call.logs, ..Call::from_outcome(refusal) }
-            .with_request(task.command())
+        let Call { logs, scheduled_request, .. } = call;
+        Call { fuel, fuel_before_trap, scheduled_request, logs, ..Call::from_outcome(refusal) }
     }
 
     pub(crate) fn writer(&mut self) -> &mut TableWriter {

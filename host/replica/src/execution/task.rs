@@ -212,7 +212,7 @@ impl<'a> Task<'a> {
         let is_replicated = matches!(self, Self::Timer(FIRST_UPGRADE_TIMER | REPEATED_UPGRADE_TIMER));
         let call =
             check_call(start, call, timers, &start.limits, start.limits.fuel_per_command, is_replicated)?;
-        Ok((call.with_request(self.command()), store))
+        Ok((call, store))
     }
 }
 

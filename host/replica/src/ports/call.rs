@@ -1,6 +1,6 @@
 //! The results of calls into a plugin: outcomes, traps, events, log lines and callbacks.
 
-use super::{SentMessage, TimerChanges};
+use super::{Plugin, SentMessage, TimerChanges};
 use crate::tables::{RetentionAnswer, SessionAnswer};
 use bytes::Bytes;
 use quorate_proto::entry::Receipt;
@@ -15,8 +15,8 @@ pub struct Call {
     pub fuel: u64,
     /// For a trap: the fuel that the call had consumed. It depends on the engine, so it may only be reported.
     pub fuel_before_trap: Option<u64>,
-    /// For a trap: the command or query, from which the API names the method.
-    pub trapped_request: Option<Bytes>,
+    /// For a timer: the request of the scheduled call that it ran, if the engine can tell.
+    pub scheduled_request: Option<Bytes>,
     /// The events that the call emitted. Empty unless the outcome is a reply.
     pub events: Vec<Event>,
     /// The routing key that the plugin specified for the call's events. If the command has a routing key of
@@ -42,7 +42,7 @@ impl Call {
             outcome,
             fuel: 0,
             fuel_before_trap: None,
-            trapped_request: None,
+            scheduled_request: None,
             events,
             event_key: None,
             timers,
@@ -58,10 +58,13 @@ impl Call {
         self.fuel_before_trap.unwrap_or(self.fuel)
     }
 
-    /// Attaches the command or query if the call trapped.
-    pub(crate) fn with_request(mut self, request: Option<&Bytes>) -> Self {
-        if matches!(self.outcome, Outcome::Trapped(_)) {
-            self.trapped_request = request.cloned();
+    /// Begins a trap's message with the method of `request`, or of the scheduled call. Nothing replicated may depend on it.
+    pub(crate) fn with_method(mut self, plugin: &dyn Plugin, request: Option<&Bytes>) -> Self {
+        let scheduled = self.scheduled_request.take();
+        if let Outcome::Trapped(trap) = &mut self.outcome
+            && let Some(method) = request.or(scheduled.as_ref()).and_then(|request| plugin.method(request))
+        {
+            trap.message.insert_str(0, &format!("in method {method}: "));
         }
         self
     }

@@ -54,6 +54,11 @@ pub trait Plugin: Send + Sync {
         false
     }
 
+    /// Returns the method that a request calls, for the message of its trap.
+    fn method(&self, _request: &[u8]) -> Option<String> {
+        None
+    }
+
     /// Returns the version of the plugin's state format, or 0 if it declares none.
     fn state_version(&self) -> u32 {
         0

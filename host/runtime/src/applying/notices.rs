@@ -61,7 +61,7 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
 
 /// Adds a trap to the replica's recent log, and to the node's timeline.
 pub(super) fn record_trap(shared: &ReplicaShared, metrics: &Metrics, trapped: &TrappedCall<'_>) {
-    shared.log.record_trap(trapped.index, trapped.call, trapped.trap, trapped.request);
+    shared.log.record_trap(trapped.index, trapped.call, trapped.trap);
     let plugin = shared.progress().plugin.plugin;
     metrics.events.trapped(shared.group, plugin, trapped, clock::now().wall_ms);
 }
@@ -76,8 +76,7 @@ pub(super) fn record_traps(
     let (index, log_time_ms) = (applied.result.index, applied.entry.body.time_ms());
     for result in &applied.result.commands {
         if let (Outcome::Trapped(trap), None) = (&result.outcome, result.duplicate_of) {
-            let (logs, request) = (&result.logs, result.trapped_request.as_deref());
-            record_trap(shared, metrics, &TrappedCall { call, index, log_time_ms, trap, logs, request });
+            record_trap(shared, metrics, &TrappedCall { call, index, log_time_ms, trap, logs: &result.logs });
         }
     }
 }

@@ -167,19 +167,12 @@ impl ObserveWorker {
     fn log_query(&self, applied: u64, call: &Call, trace: Option<&TraceContext>) {
         self.shared.log.write_lines(applied, &call.logs, trace);
         if let Outcome::Trapped(trap) = &call.outcome {
-            self.record_trap("query", applied, trap, &call.logs, call.trapped_request.as_deref());
+            self.record_trap("query", applied, trap, &call.logs);
         }
     }
 
-    fn record_trap(
-        &self,
-        call: &'static str,
-        index: u64,
-        trap: &Trap,
-        logs: &[LogLine],
-        request: Option<&[u8]>,
-    ) {
-        let trapped = TrappedCall { call, index, log_time_ms: None, trap, logs, request };
+    fn record_trap(&self, call: &'static str, index: u64, trap: &Trap, logs: &[LogLine]) {
+        let trapped = TrappedCall { call, index, log_time_ms: None, trap, logs };
         notices::record_trap(&self.shared, &self.metrics, &trapped);
     }
 
@@ -191,12 +184,7 @@ impl ObserveWorker {
             if let Outcome::Trapped(trap) = &call.outcome {
                 tracing::info!(group = %self.shared.info.name, %trap, "query trapped");
             }
-            QueryResult {
-                applied,
-                fuel: call.fuel_used(),
-                outcome: call.outcome,
-                trapped_request: call.trapped_request,
-            }
+            QueryResult { applied, fuel: call.fuel_used(), outcome: call.outcome }
         });
         let results = results.collect();
         // The caller may have stopped waiting.
@@ -215,7 +203,7 @@ impl ObserveWorker {
                     let tally = CallTally::from_callback(callback.failure.as_ref());
                     self.metrics.record_calls(CallKind::Callback, &tally);
                     if let Some(trap) = callback.failure {
-                        self.record_trap("callback", applied, &trap, &callback.logs, None);
+                        self.record_trap("callback", applied, &trap, &callback.logs);
                         tracing::warn!(group = %self.shared.info.name, ?event, %trap, "callback trapped");
                     }
                     if may_propose(&event, self.shared.raft_role()) {

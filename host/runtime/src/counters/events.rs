@@ -25,8 +25,6 @@ pub(crate) struct TrappedCall<'a> {
     pub(crate) log_time_ms: Option<u64>,
     pub(crate) trap: &'a Trap,
     pub(crate) logs: &'a [LogLine],
-    /// The command or query, if the call had one.
-    pub(crate) request: Option<&'a [u8]>,
 }
 
 /// The events since the last [`take`](Self::take). A repetition only increments a count.
@@ -50,7 +48,7 @@ impl ReplicaEvents {
         trapped: &TrappedCall<'_>,
         now_ms: u64,
     ) {
-        let TrappedCall { call, index, log_time_ms, trap, logs, .. } = *trapped;
+        let TrappedCall { call, index, log_time_ms, trap, logs } = *trapped;
         let key = (group, TimelineKind::Trapped, Some((call, plugin)));
         self.record(key, log_time_ms.unwrap_or(now_ms), log_time_ms.is_some(), |event| {
             (event.call, event.index, event.detail) = (call.to_owned(), index, trap_detail(trap, logs));

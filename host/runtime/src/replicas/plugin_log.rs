@@ -90,8 +90,8 @@ impl PluginLog {
     }
 
     /// Records a trap for [`Self::records`]. `call` names the kind of call, such as `query`.
-    pub(crate) fn record_trap(&self, index: u64, call: &str, trap: &Trap, request: Option<&[u8]>) {
-        self.recent().push(clock::now().wall_ms, index, None, &format!("{call}: {trap}"), request);
+    pub(crate) fn record_trap(&self, index: u64, call: &str, trap: &Trap) {
+        self.recent().push(clock::now().wall_ms, index, None, &format!("{call}: {trap}"));
     }
 
     /// Returns the number of lines dropped since the replica was opened.
@@ -106,7 +106,7 @@ impl PluginLog {
             return;
         }
         let (time_ms, mut recent) = (clock::now().wall_ms, self.recent());
-        lines.iter().for_each(|line| recent.push(time_ms, index, Some(line.level), &line.message, None));
+        lines.iter().for_each(|line| recent.push(time_ms, index, Some(line.level), &line.message));
         drop(recent);
         let (group, tenant) = (&self.group.name, self.group.name.tenant());
         let trace_id = trace.map(|trace| format!("{:032x}", trace.trace_id()));

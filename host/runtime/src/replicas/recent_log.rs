@@ -5,8 +5,6 @@ use std::collections::VecDeque;
 
 /// Longer messages are truncated.
 const MESSAGE_BYTES_MAX: usize = 1024;
-/// A trap's record does not keep a longer request.
-const REQUEST_BYTES_MAX: usize = 1024;
 const LINES_BYTES_MAX: usize = 16 * 1024;
 /// Traps have their own budget, so that log lines cannot displace them.
 const TRAPS_BYTES_MAX: usize = 8 * 1024;
@@ -22,13 +20,11 @@ pub struct LogRecord {
     pub level: Option<LogLevel>,
     /// The text, truncated to 1,024 bytes.
     pub message: String,
-    /// The request that trapped, from which the API names the method. It holds users' data, and must not be shown.
-    pub request: Box<[u8]>,
 }
 
 impl LogRecord {
     fn bytes(&self) -> usize {
-        size_of::<Self>() + self.message.len() + self.request.len()
+        size_of::<Self>() + self.message.len()
     }
 }
 
@@ -45,21 +41,13 @@ pub(super) struct RecentLog {
 }
 
 impl RecentLog {
-    pub(super) fn push(
-        &mut self,
-        time_ms: u64,
-        index: u64,
-        level: Option<LogLevel>,
-        message: &str,
-        request: Option<&[u8]>,
-    ) {
+    pub(super) fn push(&mut self, time_ms: u64, index: u64, level: Option<LogLevel>, message: &str) {
         let (ring, bytes_max) = match level {
             Some(_) => (&mut self.lines, LINES_BYTES_MAX),
             None => (&mut self.traps, TRAPS_BYTES_MAX),
         };
         let message = message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned();
-        let request = request.filter(|request| request.len() <= REQUEST_BYTES_MAX).unwrap_or_default().into();
-        let record = LogRecord { time_ms, index, level, message, request };
+        let record = LogRecord { time_ms, index, level, message };
         ring.bytes += record.bytes();
         while let Some(oldest) = ring.records.pop_front_if(|_| ring.bytes > bytes_max) {
             ring.bytes -= oldest.bytes();
@@ -80,8 +68,8 @@ mod tests {
     #[test]
     fn flood_of_log_lines_is_bounded_and_evicts_no_trap_record() {
         let mut log = RecentLog::default();
-        log.push(0, 0, None, "unreachable", None);
-        (1..=100).for_each(|index| log.push(0, index, Some(LogLevel::Info), &"€".repeat(500), None));
+        log.push(0, 0, None, "unreachable");
+        (1..=100).for_each(|index| log.push(0, index, Some(LogLevel::Info), &"€".repeat(500)));
         let records = log.records();
         let indexes: Vec<_> = records.iter().map(|record| record.index).collect();
         assert_eq!(indexes, (86..=100).chain([0]).collect::<Vec<_>>());

@@ -99,16 +99,14 @@ impl LiveAnswers {
         loop {
             self.receiver.changed().await.map_err(|_| self.origin.ended())?;
             let answer = self.receiver.borrow_and_update().clone();
-            let Some(LiveAnswer { applied, outcome, fuel, trapped_request, is_final, .. }) = answer else {
-                continue;
-            };
+            let Some(LiveAnswer { applied, outcome, fuel, is_final, .. }) = answer else { continue };
             if is_final {
                 return Err(self.refusal(outcome));
             }
             // A slow reader may have skipped the answers between two equal ones.
             if self.last.as_ref() != Some(&outcome) {
                 self.last = Some(outcome.clone());
-                return Ok(QueryResult { applied, outcome, fuel, trapped_request });
+                return Ok(QueryResult { applied, outcome, fuel });
             }
         }
     }

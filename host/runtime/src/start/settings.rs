@@ -115,6 +115,7 @@ fn engine_config(config: &NodeConfig, code_cache: CodeCacheConfig) -> EngineConf
         use_page_scan: config.plugin_page_scan,
         code_cache: Some(code_cache),
         function_cache_bytes_max: config.develops_plugin.then_some(FUNCTION_CACHE_BYTES_MAX),
+        labels: config.plugin_labels,
         ..EngineConfig::default()
     };
     engine.plugin.bytes_max = config.plugin_bytes_max;

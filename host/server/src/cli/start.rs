@@ -130,6 +130,7 @@ pub(super) async fn run(
     ready: impl FnOnce(&Config),
 ) -> Result<(), Failure> {
     config.node.release = crate::release::RELEASE;
+    config.node.plugin_labels = Some(super::profile::LABELS);
     if let Ok(bound) = listener.local_addr() {
         for warning in reachability_warnings(&config, bound.ip()) {
             tracing::warn!("{warning}");

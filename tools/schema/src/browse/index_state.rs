@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{Index, IndexFieldKind};
 
-const INDEX_STATE: &[u8] = &[0xfe, 5];
+pub(super) const INDEX_STATE: &[u8] = &[0xfe, 5];
 
 /// The decoded value of the index state.
 #[derive(Debug, Default)]

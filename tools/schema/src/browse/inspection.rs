@@ -20,7 +20,7 @@ const DUE_INDEX: [u8; 2] = [0xfe, 2];
 const SLOTS: [u8; 2] = [0xfe, 3];
 const DISPATCH_TIME: [u8; 2] = [0xfe, 4];
 /// The number of timers that each run one call.
-const SLOT_TIMERS: u64 = 32;
+pub(super) const SLOT_TIMERS: u64 = 32;
 const RETRY_DELAY_MS_MIN: u64 = 1_000;
 const RETRY_DELAY_MS_MAX: u64 = 3_600_000;
 /// The number of attempts whose delay is below the maximum.

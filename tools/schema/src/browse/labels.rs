@@ -1,21 +1,20 @@
 //! Names the method of a request and the table of a store key, for traps and profiles. It needs no description.
 
-use super::keys::{take_byte, take_text};
-use crate::naming::printable;
+use super::{
+    index_state::INDEX_STATE,
+    inspection::SLOT_TIMERS,
+    keys::{take_byte, take_text},
+    typed::{ANSWER, CALLS, INDEXES, ROWS},
+    walk::{ROUTES, split_route},
+};
+use crate::naming::is_identifier;
 use serde::Deserialize;
 
 /// A longer text is not a name, so it is not shown.
 const NAME_BYTES_MAX: usize = 128;
-/// The timers below this ID each run one scheduled call.
-const DISPATCHER_TIMER: u64 = 32;
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 /// The label of the scheduler's keys. No table has parentheses in its name.
 const SCHEDULER: &str = "(scheduled calls)";
-
-// The kinds of pairs under a routing key.
-const ENTRY: u8 = 0;
-const ROW: u8 = 1;
-const CALL: u8 = 2;
 
 /// Returns the method that a typed request calls.
 #[must_use]
@@ -27,52 +26,49 @@ pub fn method(request: &[u8]) -> Option<String> {
     let request = request.strip_prefix(BYTE_ORDER_MARK).unwrap_or(request).trim_ascii_start();
     // Serde would also accept an array.
     let object = request.starts_with(b"{").then_some(request)?;
-    name(serde_json::from_slice::<Request>(object).ok()?.method.as_bytes())
+    name(serde_json::from_slice::<Request>(object).ok()?.method)
 }
 
-/// Returns the scheduled method or callback that `timer` runs, if this pair, which it has read, holds the call.
+/// Returns the request of the scheduled call or callback that `timer` runs, if this pair, which it has read, holds it.
 #[must_use]
-pub fn scheduled_method(timer: u64, key: &[u8], value: &[u8]) -> Option<String> {
-    if timer >= DISPATCHER_TIMER || split_routed(key)?.0 != CALL {
+pub fn scheduled_request<'v>(timer: u64, key: &[u8], value: &'v [u8]) -> Option<&'v [u8]> {
+    if timer >= SLOT_TIMERS || split_route(key)?.1.first() != Some(&CALLS) {
         return None;
     }
     // The due time and the attempts come first.
     match value.get(size_of::<u64>() + size_of::<u32>()..)? {
-        [0, _outcome, answer @ ..] => {
+        [ANSWER, _outcome, answer @ ..] => {
             let (length, rest) = answer.split_first_chunk()?;
-            method(rest.get(..usize::try_from(u32::from_be_bytes(*length)).ok()?)?)
+            rest.get(..usize::try_from(u32::from_be_bytes(*length)).ok()?)
         }
-        request => method(request),
+        request => Some(request),
     }
 }
 
 /// Returns the table that a store key belongs to, or `TABLE.INDEX` for an index.
 #[must_use]
 pub fn table(key: &[u8]) -> Option<String> {
-    match key {
-        [0xfe, 2..=4 | 6, ..] => return Some(SCHEDULER.to_owned()),
-        [0xfe, 5, ..] => return Some("(index state)".to_owned()),
-        _ => {}
+    if key.starts_with(INDEX_STATE) {
+        return Some("(index state)".to_owned());
     }
-    let (kind, mut rest) = split_routed(key)?;
-    let mut next_name = || name(&take_text(&mut rest)?);
+    if !key.starts_with(&ROUTES) {
+        // The SDKs' other keys all belong to the scheduler.
+        return (key.first() == ROUTES.first()).then(|| SCHEDULER.to_owned());
+    }
+    let (_, mut rest) = split_route(key)?;
+    let kind = take_byte(&mut rest)?;
+    let mut next_name = || name(String::from_utf8(take_text(&mut rest)?).ok()?);
     match kind {
-        ENTRY => Some(format!("{}.{}", next_name()?, next_name()?)),
-        ROW => next_name(),
-        CALL => Some(SCHEDULER.to_owned()),
+        INDEXES => Some(format!("{}.{}", next_name()?, next_name()?)),
+        ROWS => next_name(),
+        CALLS => Some(SCHEDULER.to_owned()),
         _ => None,
     }
 }
 
-/// Returns the kind of a pair under a routing key, and the rest of its store key.
-fn split_routed(key: &[u8]) -> Option<(u8, &[u8])> {
-    let mut rest = key.strip_prefix(b"\xfe\x01")?;
-    take_text(&mut rest)?;
-    Some((take_byte(&mut rest)?, rest))
-}
-
-fn name(bytes: &[u8]) -> Option<String> {
-    str::from_utf8(bytes).ok().filter(|name| (1..=NAME_BYTES_MAX).contains(&name.len())).map(printable)
+/// Accepts only names, because a raw plugin's request can have users' data in their place. Built-in methods start with `$`.
+fn name(text: String) -> Option<String> {
+    (text.len() <= NAME_BYTES_MAX && is_identifier(text.strip_prefix('$').unwrap_or(&text))).then_some(text)
 }
 
 #[cfg(test)]
@@ -83,9 +79,9 @@ mod tests {
     fn only_a_typed_request_has_a_method() {
         assert_eq!(method(br#"{"args": {"method": "no"}, "method": "add"}"#).as_deref(), Some("add"));
         assert_eq!(method("\u{feff} {\"method\":\"add\"}".as_bytes()).as_deref(), Some("add"));
-        assert!(!method(br#"{"method":"a\nb"}"#).expect("a method").contains('\n'));
+        assert_eq!(method(br#"{"method":"$import"}"#).as_deref(), Some("$import"));
         let long = format!(r#"{{"method":"{}"}}"#, "m".repeat(NAME_BYTES_MAX + 1));
-        for raw in ["add 1", r#"["add"]"#, r#"{"method":1}"#, "", &long] {
+        for raw in ["add 1", r#"["add"]"#, r#"{"method":1}"#, r#"{"method":"card 4242"}"#, "", &long] {
             assert_eq!(method(raw.as_bytes()), None, "{raw}");
         }
     }
@@ -99,13 +95,13 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_timer_names_its_scheduled_method_or_callback() {
+    fn a_slot_timer_finds_the_request_of_its_call_or_callback() {
         let (key, request) = (b"\xfe\x01\0\x01\x02id\0\x01", br#"{"method":"expire"}"#);
         let call = [&[7; 12][..], request].concat();
         let answer = [&[7; 12][..], &[0, 1, 0, 0, 0, 19], request, b"payload"].concat();
         for value in [&call, &answer] {
-            assert_eq!(scheduled_method(0, key, value).as_deref(), Some("expire"));
+            assert_eq!(scheduled_request(0, key, value), Some(&request[..]));
         }
-        assert_eq!(scheduled_method(DISPATCHER_TIMER, key, &call), None);
+        assert_eq!(scheduled_request(SLOT_TIMERS, key, &call), None);
     }
 }

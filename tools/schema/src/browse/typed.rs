@@ -16,7 +16,7 @@ use std::ops::Range;
 /// The name under which scheduled calls are listed. A plugin's own tables start with a letter.
 pub const SCHEDULED: &str = "_scheduled";
 /// The first byte of a callback's stored answer, which takes the place of a request.
-const ANSWER: u8 = 0;
+pub(super) const ANSWER: u8 = 0;
 /// The cases of `answers.outcome` in the WIT package.
 const OUTCOMES: [&str; 6] = ["unknown", "reply", "long-reply", "rejection", "trapped", "refused"];
 

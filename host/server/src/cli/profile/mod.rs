@@ -17,8 +17,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const LABELS: Labels =
-    Labels { method: labels::method, scheduled_method: labels::scheduled_method, table: labels::table };
+pub(super) const LABELS: Labels =
+    Labels { method: labels::method, scheduled_request: labels::scheduled_request, table: labels::table };
 /// The length of the start of a digest that identifies a plugin in a profile's name.
 const DIGEST_DIGITS: usize = 12;
 

@@ -2,7 +2,7 @@
 
 mod sources;
 
-use quorate_end_to_end::{Cluster, Output, Settings, quorate_in, skip_if_unbuildable};
+use quorate_end_to_end::{Cluster, Output, Settings, quorate_in, skip_if_unbuildable, wait::until};
 use serde_json::{Value, json};
 use std::{
     fs,
@@ -133,7 +133,7 @@ async fn traps_and_profiles_in_rust() {
     let refused = project.run("plugin test faults.wasm ratio.toml --profile missing/fuel.json", 1).stderr;
     assert_contains(&refused, &["FILE_FAILED", "missing/fuel.json"]);
 
-    project.write("spin.toml", "[weights]\nratio = 0\ncrash = 0\nrecurse = 0\nhoard = 0\n");
+    project.write("spin.toml", "[weights]\nratio = 0\ncrash = 0\nrecurse = 0\nhoard = 0\nlater = 0\n");
     let simulated = project.run("simulate faults --seed 1 --config spin.toml --profile fuel.json", 1).stderr;
     assert_contains(&simulated, &["\n    at faults::forever\n", "in method spin"]);
     assert!(project.profiled_fuel("faults::forever") > 199_000_000);
@@ -164,6 +164,12 @@ async fn node_names_the_method_and_the_limit(component: &Path) {
         &run(&["group", "logs", "test/faults", "--traps"], 0).stdout,
         &["in method spin", "in method crash"],
     );
+    run(&["submit", "test/faults", r#"{"method": "later"}"#], 0);
+    until("the scheduled call's trap names its method", async || {
+        let traps = run(&["group", "logs", "test/faults", "--traps"], 0).stdout;
+        if traps.contains("in method expire: ") { Ok(()) } else { Err(traps) }
+    })
+    .await;
 }
 
 #[test]

@@ -47,6 +47,16 @@ impl Faults {
         forever();
     }
 
+    #[scheduled]
+    fn expire(_ctx: &mut Context<Self>) {
+        explode();
+    }
+
+    #[command]
+    fn later(ctx: &mut Context<Self>) {
+        ctx.schedule("soon", ctx.time(), Self::call().expire());
+    }
+
     #[command]
     fn crash(_ctx: &mut Context<Self>) {
         explode();

@@ -1,0 +1,34 @@
+//! Names the methods and tables of typed plugins, whose conventions the engine does not know.
+
+use bytes::Bytes;
+
+/// Functions that know the conventions of typed plugins. Their results are only shown, and never replicated.
+#[derive(Clone, Copy, Debug)]
+pub struct Labels {
+    /// Returns the method that a request calls.
+    pub method: fn(&[u8]) -> Option<String>,
+    /// Returns the request that a timer runs, given its ID, and a key and a value that it has read.
+    pub scheduled_request: for<'v> fn(u64, &[u8], &'v [u8]) -> Option<&'v [u8]>,
+    /// Returns the table that a store key belongs to.
+    pub table: fn(&[u8]) -> Option<String>,
+}
+
+/// Finds the request of the scheduled call that a timer runs, among the values that the timer reads.
+pub(crate) struct ScheduledCall {
+    labels: Labels,
+    timer: u64,
+    pub(crate) request: Option<Bytes>,
+}
+
+impl ScheduledCall {
+    pub(crate) fn new(labels: Labels, timer: u64) -> Self {
+        Self { labels, timer, request: None }
+    }
+
+    pub(crate) fn record_read(&mut self, key: &[u8], value: &Bytes) {
+        if self.request.is_none() {
+            let request = (self.labels.scheduled_request)(self.timer, key, value);
+            self.request = request.map(|request| value.slice_ref(request));
+        }
+    }
+}
