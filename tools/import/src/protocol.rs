@@ -11,6 +11,9 @@ use crate::{
 use quorate_schema::naming::{printable, quoted};
 use serde_json::Value;
 
+/// An error quotes this much of a plugin's rejection.
+const REJECTION_CHARS_MAX: usize = 500;
+
 /// What the plugin did with a row.
 pub(crate) enum Verdict {
     Added,
@@ -95,7 +98,9 @@ impl Target {
             let plugin = if self.is_kv() { "this version of kv" } else { "the plugin's SDK" };
             return format!("{plugin} is older than release 0.5.0");
         }
-        printable(&json["message"].as_str().unwrap_or(&text).chars().take(500).collect::<String>())
+        printable(
+            &json["message"].as_str().unwrap_or(&text).chars().take(REJECTION_CHARS_MAX).collect::<String>(),
+        )
     }
 }
 

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::{cell::Cell, rc::Rc};
 
-/// Older facts, and further values of one, are forgotten. This keeps the cost of a call independent of the state.
+/// Older facts, and further values of one, are forgotten. This bounds the cost of choosing arguments.
 const FACTS_MAX: usize = 512;
 const VALUES_MAX: usize = 48;
 /// The weights of the facts of one source, from the latest backwards.
