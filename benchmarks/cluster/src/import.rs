@@ -65,11 +65,18 @@ pub(crate) async fn run(arguments: &Arguments) -> ExitCode {
 async fn import(cluster: &Cluster, table: &str, header: &str, lines: impl Iterator<Item = String>) -> f64 {
     let mut text = header.to_owned();
     let rows = lines.map(|line| text += &line).count();
-    fs::write(cluster.directory().join(table), text).expect("the directory is writable");
+    let file = cluster.directory().join(table);
+    fs::write(&file, text).expect("the directory is writable");
     cluster.create(table, "probe-rust").await;
     let start = Instant::now();
-    let output =
-        cluster.quorate(&["table", "import", &format!("test/{table}"), table, table, "--output=json"]);
+    let output = cluster.quorate(&[
+        "table",
+        "import",
+        &format!("test/{table}"),
+        table,
+        &file.to_string_lossy(),
+        "--output=json",
+    ]);
     assert_eq!(output.json()["added"], rows);
     start.elapsed().as_secs_f64()
 }
