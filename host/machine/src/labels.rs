@@ -2,13 +2,15 @@
 
 use bytes::Bytes;
 
+type FindRequest = for<'v> fn(timer: u64, key: &[u8], value: &'v [u8]) -> Option<&'v [u8]>;
+
 /// Functions that know the conventions of typed plugins. Their results are only shown, and never replicated.
 #[derive(Clone, Copy, Debug)]
 pub struct Labels {
     /// Returns the method that a request calls.
     pub method: fn(&[u8]) -> Option<String>,
-    /// Returns the request that a timer runs, given its ID, and a key and a value that it has read.
-    pub scheduled_request: for<'v> fn(u64, &[u8], &'v [u8]) -> Option<&'v [u8]>,
+    /// Returns the request that a timer runs, if a pair that it has read holds it.
+    pub scheduled_request: FindRequest,
     /// Returns the table that a store key belongs to.
     pub table: fn(&[u8]) -> Option<String>,
 }
