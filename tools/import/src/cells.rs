@@ -2,7 +2,7 @@
 
 use crate::{
     InputError, Options, Target,
-    columns::{Column, Empty},
+    columns::{Column, Empty, present},
     numbers::Marks,
 };
 use jiff::{
@@ -148,6 +148,9 @@ impl<'a> Cells<'a> {
             .ok()
             .filter(|pieces| pieces.offset().is_some() || pieces.time_zone_annotation().is_none());
         let problem = match format {
+            _ if !text.contains(|character| ('1'..='9').contains(&character)) => {
+                "which is no time; replace it, or leave the cell empty"
+            }
             Some(_) => "which does not match --time-format",
             None => {
                 "which is not a time in ISO 8601, so the order of its parts is unknown; \
@@ -156,12 +159,5 @@ impl<'a> Cells<'a> {
         };
         let pieces = pieces.ok_or(problem)?;
         Ok((pieces.date().to_datetime(pieces.time().unwrap_or_default()), pieces.to_numeric_offset()))
-    }
-}
-
-fn present(ty: &Type) -> &Type {
-    match &ty.shape {
-        Shape::Nullable(inner) => inner,
-        _ => ty,
     }
 }

@@ -45,6 +45,20 @@ pub(crate) struct Column {
     pub(crate) empty: Empty,
 }
 
+impl Column {
+    pub(crate) fn takes_empty_text(&self) -> bool {
+        self.empty != Empty::Refused && present(&self.ty).shape == Shape::Text
+    }
+}
+
+/// Returns a type without `null`.
+pub(crate) fn present(ty: &Type) -> &Type {
+    match &ty.shape {
+        Shape::Nullable(inner) => inner,
+        _ => ty,
+    }
+}
+
 pub(crate) struct Columns {
     routing_key: Option<Column>,
     /// The whole key, or each part of a tuple.
@@ -149,6 +163,11 @@ impl Columns {
             }
         };
         match (unused.first(), missing) {
+            (Some(index), _)
+                if names.iter().filter(|name| normalized(name) == normalized(names[*index])).count() > 1 =>
+            {
+                Err(Problem::new(printable(names[*index]), "occurs more than once, in different spellings"))
+            }
             (Some(index), _) => Err(unknown_field(printable(names[*index]))),
             (None, Some(field)) => Err(Problem::new(printable(field), "is missing")),
             (None, None) => Ok(Self { routing_key, key, expires_ms, value }),

@@ -13,6 +13,7 @@ use std::io::BufRead;
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The number of rows in which the header is sought, because a title may precede it.
 const HEADER_ROWS_MAX: usize = 10;
+const ESCAPED: &str = "has a backslash that may be a database's escape or NULL; export with `csv header`, or quote the cell to keep it as it is";
 
 pub(crate) fn read(
     input: impl BufRead,
@@ -21,7 +22,7 @@ pub(crate) fn read(
     options: &Options,
     sink: &mut Sink<'_>,
 ) -> Result<(), InputError> {
-    let Header { line: header_line, separator, names: header } = find_header(sample, options)?;
+    let Header { line: header_line, separator, names: header, quotes_all } = find_header(sample, options)?;
     cells.is_comma_separated = separator == b',';
     // Some programs put a space after each separator.
     let is_padded = header.len() > 1 && header[1..].iter().all(|name| name.starts_with(' '));
@@ -38,7 +39,7 @@ pub(crate) fn read(
         Some(name) if !name.is_empty() => printable(name),
         _ => format!("column {}", index + 1),
     };
-    let parts = |record: &[&[u8]]| {
+    let parts = |record: &[&[u8]], quoted: &[usize]| {
         let has_no_name = |index: &usize| names.get(*index).is_none_or(|name| name.is_empty());
         if let Some(index) = (0..record.len()).filter(has_no_name).find(|index| !is_blank(record[*index])) {
             return Err(Problem::new(
@@ -50,16 +51,22 @@ pub(crate) fn read(
             return Err(Problem::new("", format!("has {} of the header's {named} cells", record.len())));
         }
         columns.parts(|column| {
-            let text = utf8(record[column.index]).map_err(str::to_owned);
+            let (text, is_quoted) = (record[column.index], quoted.binary_search(&column.index).is_ok());
+            let text = utf8(text).map_err(str::to_owned);
             text.and_then(|text| match text.strip_prefix(' ').filter(|_| is_padded && column.index > 0) {
                 Some(text) if text.starts_with('"') => Err("has a space before its opening quote".to_owned()),
+                _ if !is_quoted && is_escaped(text, separator) => Err(ESCAPED.to_owned()),
+                // PostgreSQL writes empty text like this, and NULL without quotes.
+                _ if is_quoted && text.is_empty() && !quotes_all && column.takes_empty_text() => {
+                    Ok(Some(r#""""#.to_owned()))
+                }
                 unpadded => cells.json(unpadded.unwrap_or(text), column),
             })
             .map_err(|message| Problem::new(name(column.index), message))
         })
     };
     let mut records = Records::new(input, separator);
-    while let Some(Record { line, cells: record, has_stray_quote }) = records.next()? {
+    while let Some(Record { line, cells: record, quoted, has_stray_quote }) = records.next()? {
         let filled = record.iter().filter(|cell| !is_blank(cell)).count();
         if line < header_line && filled >= named {
             let cause = format!(
@@ -77,11 +84,22 @@ pub(crate) fn read(
                 format!("has text after a closing quote, and may include later lines; {CLOSE_QUOTE}"),
             )
         };
-        if sink(line, if has_stray_quote { Err(stray()) } else { parts(&record) }).is_break() {
+        if sink(line, if has_stray_quote { Err(stray()) } else { parts(&record, quoted) }).is_break() {
             break;
         }
     }
     Ok(())
+}
+
+/// Whether a cell looks like the text format of PostgreSQL or MySQL, in which a backslash would have to be decoded.
+fn is_escaped(cell: &str, separator: u8) -> bool {
+    let has_only_escapes = || {
+        cell.replace(r"\\", "")
+            .split('\\')
+            .skip(1)
+            .all(|rest| rest.starts_with(['n', 'r', 't', 'b', 'f', 'v']))
+    };
+    cell == r"\N" || separator == b'\t' && cell.contains('\\') && has_only_escapes()
 }
 
 fn is_blank(cell: &[u8]) -> bool {
@@ -105,6 +123,8 @@ struct Header {
     line: u64,
     separator: u8,
     names: Vec<String>,
+    /// Whether the file has quotes where it needs none, so that they mean nothing.
+    quotes_all: bool,
 }
 
 /// Finds the first row that names the key's columns, and the separator with which it does.
@@ -113,12 +133,13 @@ fn find_header(sample: &[u8], options: &Options) -> Result<Header, InputError> {
     let with_separator = |separator| {
         let mut records = Records::new(sample, separator);
         for _ in 0..HEADER_ROWS_MAX {
-            let Record { line, cells: record, .. } = records.next().ok()??;
+            let Record { line, cells: record, quoted, .. } = records.next().ok()??;
             let names: Vec<_> =
                 record.iter().map(|cell| String::from_utf8_lossy(cell).into_owned()).collect();
             let trimmed: Vec<_> = names.iter().map(|name| name.trim()).collect();
             if wanted.iter().all(|name| !matches!(columns::find(&trimmed, name), Ok(None))) {
-                return Some(Header { line, separator, names });
+                let quotes_all = quoted.len() == names.len();
+                return Some(Header { line, separator, names, quotes_all });
             }
         }
         None

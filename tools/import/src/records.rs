@@ -21,6 +21,8 @@ pub(crate) struct Record<'a> {
     /// Its first line.
     pub(crate) line: u64,
     pub(crate) cells: Vec<&'a [u8]>,
+    /// The indexes of the cells that were in quotes, in order.
+    pub(crate) quoted: &'a [usize],
     /// Whether text follows a closing quote. That quote may really open a cell of a later line.
     pub(crate) has_stray_quote: bool,
 }
@@ -46,6 +48,8 @@ impl<R: BufRead> Records<R> {
             }
             self.input.consume(1);
         }
+        self.scanner.cell = 0;
+        self.scanner.quoted.clear();
         let (line, mut length, mut count) = (self.scanner.lines_ended + 1, 0, 0);
         loop {
             let buffer = self.input.fill_buf()?;
@@ -74,7 +78,8 @@ impl<R: BufRead> Records<R> {
         }
         let starts = [0].into_iter().chain(self.ends.iter().copied());
         let cells = starts.zip(&self.ends[..count]).map(|(start, end)| &self.bytes[start..*end]).collect();
-        Ok(Some(Record { line, cells, has_stray_quote: std::mem::take(&mut self.scanner.has_stray_quote) }))
+        let has_stray_quote = std::mem::take(&mut self.scanner.has_stray_quote);
+        Ok(Some(Record { line, cells, quoted: &self.scanner.quoted, has_stray_quote }))
     }
 }
 
@@ -85,6 +90,9 @@ struct Scanner {
     previous: u8,
     place: Place,
     lines_ended: u64,
+    /// The index of the current cell in its record.
+    cell: usize,
+    quoted: Vec<usize>,
     has_stray_quote: bool,
 }
 
@@ -104,8 +112,15 @@ impl Scanner {
             self.previous = byte;
             self.place = match (self.place, byte) {
                 (Place::Quoted, b'"') => Place::AfterQuote,
-                (Place::Quoted, _) | (Place::CellStart | Place::AfterQuote, b'"') => Place::Quoted,
-                _ if [self.separator, b'\r', b'\n'].contains(&byte) => Place::CellStart,
+                (Place::Quoted, _) | (Place::AfterQuote, b'"') => Place::Quoted,
+                (Place::CellStart, b'"') => {
+                    self.quoted.push(self.cell);
+                    Place::Quoted
+                }
+                _ if [self.separator, b'\r', b'\n'].contains(&byte) => {
+                    self.cell += 1;
+                    Place::CellStart
+                }
                 (place, _) => {
                     self.has_stray_quote |= place == Place::AfterQuote;
                     Place::Unquoted

@@ -40,6 +40,38 @@ fn saved_forms_give_the_same_rows() {
 }
 
 #[test]
+fn quoted_empty_cell_is_empty_text_unless_all_cells_are_quoted() {
+    let row =
+        |header: &str, code: &str| rows(&flat(), format!("{header}\r\n1,\"a,b\",c,1,t,{code}\r\n")).concat();
+    let header = "id,city,customerName,total,paid,code";
+    assert!(row(header, r#""""#).ends_with(r#""paid":true,"code":""}]"#));
+    assert!(row(header, "").ends_with(r#""paid":true}]"#));
+    assert!(row(&format!("\"{}\"", header.replace(',', r#"",""#)), r#""""#).ends_with(r#""paid":true}]"#));
+}
+
+#[test]
+fn escapes_of_a_database_are_not_stored_as_text() {
+    for (separator, code, is_refused) in [
+        ("\t", r"\N", true),
+        (",", r"\N", true),
+        ("\t", r"a\nb\\c", true),
+        ("\t", r"a\\c", true),
+        ("\t", r#""a\nb""#, false),
+        ("\t", r"C:\Users\new", false),
+        (",", r"a\nb", false),
+    ] {
+        let input = "id,city,customerName,total,paid,code\n1,a,b,1,t,".replace(',', separator) + code;
+        let row = rows(&flat(), input).concat();
+        assert_eq!(row.starts_with("line 2, code: has a backslash"), is_refused, "{row}");
+    }
+}
+
+#[test]
+fn column_in_two_spellings_is_refused() {
+    assert_refused(&flat(), CLEAN.replace(",code", ",code,Code"), "Code occurs more than once");
+}
+
+#[test]
 fn other_encodings_need_their_name() {
     let latin = encoding_rs::WINDOWS_1252.encode(CLEAN).0;
     assert_start(&rows(&flat(), &latin), &["line 2, city: is not UTF-8", EXPECTED[1]]);
@@ -117,6 +149,8 @@ fn times_need_their_zone_and_order() {
         (&format("%s"), "86400", "1970-01-02T00:00:00.000Z"),
         (&berlin, "2026-10-25 02:30", "skips or repeats"),
         (&berlin, "01/02/2026", "pass --time-format"),
+        (&berlin, "infinity", "is no time"),
+        (&berlin, "0000-00-00 00:00:00", "is no time"),
         (&berlin, "46204", "pass --time-format"),
         (&format("%d/%m/%Y"), "01/02/2026", "2026-01-31T23:00:00.000Z"),
         (&format("%d/%m/%Y"), "01/02/26", "no century"),

@@ -112,6 +112,36 @@ async fn import_reports_bad_rows_needs_its_role_and_loads_kv() {
     kv_keeps_bytes_deadlines_and_sequences(&cluster);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn import_stops_at_a_full_quota_and_continues_once_it_is_raised() {
+    let cluster = start(1).await;
+    json(&cluster, "tenant create test");
+    json(&cluster, "tenant quota test --stored-bytes 100000");
+    json(&cluster, "group create test/shop --plugin test/probe-rust@1");
+    let import = "table import test/shop orders o.csv --key-column id --key= --output json";
+    let (mut csv, mut rows) = ("id,status,total,paid,code\n".to_owned(), 0);
+    let stopped = wait::until("the quota stops an import", async || {
+        csv.extend((rows..rows + 20).map(|id| format!("{id},{:x<3000},1,1,c{id}\n", "")));
+        rows += 20;
+        write(&cluster, "o.csv", &csv);
+        let output = run(&cluster, import);
+        if output.code == 0 { Err(output.stdout) } else { Ok(output) }
+    })
+    .await;
+    assert_fails(&stopped, reason::QUOTA_EXCEEDED);
+    assert!(stopped.stderr.contains("run the same command again"), "{stopped:?}");
+
+    json(&cluster, "tenant quota test --remove stored-bytes");
+    let report = wait::until("the import continues", async || {
+        let output = run(&cluster, import);
+        if output.code == 0 { Ok(output.json()) } else { Err(output.stderr) }
+    })
+    .await;
+    let [added, _, unchanged, _] = counts(&report);
+    assert!(added > 0 && added + unchanged == rows, "{report}");
+    assert_eq!(export(&cluster, "test/shop orders").lines().count() as u64, rows);
+}
+
 fn bad_rows_are_reported_and_corrected(cluster: &Cluster) {
     let import = |options: &str| {
         let line =
