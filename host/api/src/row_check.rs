@@ -63,13 +63,14 @@ fn read(
             .continue_scan(&range)
             .map_err(|error| HostFault::from_message(error.to_string()))?;
         let Some((last, _)) = pairs.last() else { break false };
-        for (key, value) in &pairs {
-            check.visit(key, value, migrated.hash_bytes);
-        }
-        keys.start = check.resume_after(last).into();
         if !(migrated.should_continue)() {
             break true;
         }
+        for (key, value) in &pairs {
+            let stored = || Ok::<_, HostFault>(migrated.original.get(key)?.map(Vec::from));
+            check.visit(key, value, migrated.hash_bytes, stored)?;
+        }
+        keys.start = check.resume_after(last).into();
     };
     let (rows, problems) = check.finish();
     let problems = problems.into_iter().take(PROBLEMS_MAX).map(to_wire).collect();

@@ -11,6 +11,9 @@ use quorate_values::{Bytes, Decimal, Int64, Time, Uint64, safe_integer};
 use serde_json::{Map, Value};
 use std::str::FromStr;
 
+/// The relative rounding error of a division.
+const QUOTIENT_ERROR_MAX: f64 = 4.0 * f64::EPSILON;
+
 /// The first part of a value that does not fit its type. Its text is safe to print to a terminal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Misfit {
@@ -59,7 +62,10 @@ impl<'a> Fit<'a> {
             }
             (Shape::Enum(id), Value::String(text)) if description[*id].values.contains(text) => None,
             (shape, _) if is_scalar_of(shape, value) => None,
-            _ => return Err(misfit(format!("is {}, not {}", show(value), description.type_name(ty)))),
+            (shape, _) => {
+                let (name, hint) = (description.type_name(ty), form_hint(shape, value));
+                return Err(misfit(format!("is {}, not {name}{hint}", show(value))));
+            }
         };
         violated_keyword(&ty.constraints, value).map_or(Ok(unknown), |(keyword, limit)| {
             Err(misfit(format!("is {}, but its {keyword} is {}", show(value), show(limit))))
@@ -131,6 +137,20 @@ fn is_scalar_of(shape: &Shape, value: &Value) -> bool {
     }
 }
 
+/// Explains why a value that looks like its type does not fit it.
+fn form_hint(shape: &Shape, value: &Value) -> &'static str {
+    match (shape, value) {
+        (Shape::Integer, Value::Number(number)) if !number.is_f64() => ", which must be within ±2^53",
+        (Shape::Int64 | Shape::Uint64, Value::Number(_)) if safe_integer(value).is_none() => {
+            "; write it as a string of digits"
+        }
+        (Shape::Decimal, Value::Number(_)) => "; write it as a string",
+        (Shape::Bytes, Value::String(_)) => " in base64",
+        (Shape::Time, Value::String(_)) => " in RFC 3339, such as 2026-01-02T03:04:05Z",
+        _ => "",
+    }
+}
+
 fn violated_keyword<'a>(constraints: &'a Constraints, value: &Value) -> Option<(&'a String, &'a Value)> {
     let number = || value.as_f64().or_else(|| value.as_str()?.parse().ok());
     let length = || match value {
@@ -144,6 +164,11 @@ fn violated_keyword<'a>(constraints: &'a Constraints, value: &Value) -> Option<(
             "maximum" => number()? > limit.as_f64()?,
             "exclusiveMinimum" => number()? <= limit.as_f64()?,
             "exclusiveMaximum" => number()? >= limit.as_f64()?,
+            "multipleOf" => {
+                // A quotient such as 0.3 / 0.1 is not exact.
+                let quotient = number()? / limit.as_f64()?;
+                (quotient - quotient.round()).abs() > QUOTIENT_ERROR_MAX * quotient.abs().max(1.0)
+            }
             "minLength" | "minItems" | "minProperties" => length()? < limit.as_u64()?,
             "maxLength" | "maxItems" | "maxProperties" => length()? > limit.as_u64()?,
             "enum" => {

@@ -7,7 +7,11 @@ use super::{
 };
 use crate::{Deadline, RequestError, replicas::StoreState};
 use bytes::Bytes;
-use quorate_replica::{Overlay, ports::HostFault, try_migration};
+use quorate_replica::{
+    Overlay,
+    ports::{HostFault, StoreView},
+    try_migration,
+};
 use quorate_transport::spawn_blocking_on;
 use quorate_types::{GroupName, MachineKind, PluginReference};
 use std::{sync::Arc, time::Instant};
@@ -23,6 +27,8 @@ pub struct Trial {
 /// A store as the new version would find it.
 pub struct MigratedStore<'a> {
     pub store: Overlay,
+    /// The store before the migration.
+    pub original: Arc<dyn StoreView>,
     /// The length of the hash with which the group's positions start.
     pub hash_bytes: usize,
     /// Whether there is time left to read more.
@@ -78,7 +84,7 @@ impl Versions {
         let (start, (digest, plugin)) = (self.copy_start(&candidate), candidate.next.clone());
         let read_deadline = deadline.at_most(deadline.remaining() / SHADOW_DEADLINE_DIVISOR);
         let task = spawn_blocking_on(&self.background.handle(), move || -> Result<_, String> {
-            let store = match try_migration(&start, &point, view, plugin, digest) {
+            let store = match try_migration(&start, &point, view.clone(), plugin, digest) {
                 Ok(Ok(store)) => store,
                 Ok(Err(failure)) => return Ok(Err(failure)),
                 Err(fault) => return Err(fault.to_string()),
@@ -86,7 +92,7 @@ impl Versions {
             let hash_bytes = point.range.as_ref().map_or(0, |range| range.partitioning.position(b"").len());
             let started = Instant::now();
             let should_continue = &|| turn.may_continue(started, read_deadline);
-            read(MigratedStore { store, hash_bytes, should_continue })
+            read(MigratedStore { store, original: view, hash_bytes, should_continue })
                 .map(Ok)
                 .map_err(|fault| fault.to_string())
         });

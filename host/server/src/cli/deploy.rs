@@ -332,11 +332,8 @@ async fn apply_all(
         }
     }
     for group in plan.groups().filter(|group| group.upgrades() && !arguments.accept_differences) {
-        let findings = rows::check(client, &group.name, &group.plugin).await.map_err(|failure| {
-            Failure::new(reason::UPGRADE_UNVERIFIED, format!("failed to check the rows of {}", group.name))
-                .cause(failure.message)
-                .remedy("fix the cause and retry, or use --accept-differences to proceed without this check")
-        })?;
+        let findings = rows::check(client, &group.name, &group.plugin).await;
+        let findings = findings.map_err(|failure| rows::unchecked(&group.name, failure.message))?;
         let warnings =
             findings.unwrap_or_default().judge(&group.name, &group.plugin, Occasion::Verification)?;
         rows::warn(&group.name, &warnings);

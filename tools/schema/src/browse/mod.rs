@@ -3,6 +3,7 @@
 //! Rows are ordered by the position of their routing key, and then by key. A page comes from one range, and its
 //! [`Cursor`] is a place in that order, so it stays valid when ranges split and merge.
 
+mod erased_fields;
 mod index_state;
 mod inspection;
 mod keys;

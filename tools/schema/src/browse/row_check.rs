@@ -4,6 +4,7 @@
 //! that matters. For example, if the new version gives `orders` a required field, each row of `orders` must have it.
 
 use super::{
+    erased_fields::{Erased, ErasedFields},
     keys::{KeyType, take_text, text},
     row::bytes_json,
     typed::{AFTER, ROWS},
@@ -26,7 +27,7 @@ const KEY_CHARS_MAX: usize = 100;
 pub enum RowProblemKind {
     /// Reading the row would trap.
     Misfit,
-    /// The new version has no such table.
+    /// The new version has no such table, or the migration erases a field from all of its rows.
     LeftBehind,
     /// The row lacks an indexed field that has a default, so reads would show a value that the index omits.
     Unindexed,
@@ -53,6 +54,7 @@ pub struct RowCheck<'a> {
     new: &'a Description,
     /// The tables at risk by name, each with its new definition if there is one.
     tables: BTreeMap<&'a [u8], Option<&'a Table>>,
+    erased: BTreeMap<&'a [u8], ErasedFields<'a>>,
     problems: BTreeMap<(Vec<u8>, RowProblemKind), RowProblem>,
     rows: u64,
 }
@@ -61,7 +63,7 @@ impl<'a> RowCheck<'a> {
     /// Returns `None` if no table is at risk.
     #[must_use]
     pub fn new(old: &'a Description, new: &'a Description) -> Option<Self> {
-        let mut tables = BTreeMap::new();
+        let (mut tables, mut erased) = (BTreeMap::new(), BTreeMap::new());
         let (mut steps_left, new_tables) = (crate::compare::STEPS_MAX, new.tables.iter());
         let new_tables: BTreeMap<_, _> = new_tables.map(|table| (&table.name, table)).collect();
         for table in &old.tables {
@@ -74,12 +76,16 @@ impl<'a> RowCheck<'a> {
             }) {
                 tables.insert(table.name.as_bytes(), next);
             }
+            let migrated = next.filter(|_| old.state_version != new.state_version);
+            if let Some(fields) = migrated.and_then(|next| ErasedFields::new((old, table), (new, next))) {
+                erased.insert(table.name.as_bytes(), fields);
+            }
         }
         if old.state_version != new.state_version {
             // The migration may fill a new table, or an earlier version may have left rows in it.
             tables.extend(new.tables.iter().map(|table| (table.name.as_bytes(), Some(table))));
         }
-        (!tables.is_empty()).then_some(Self { new, tables, problems: BTreeMap::new(), rows: 0 })
+        (!tables.is_empty()).then_some(Self { new, tables, erased, problems: BTreeMap::new(), rows: 0 })
     }
 
     /// Returns the store keys that hold rows.
@@ -88,25 +94,33 @@ impl<'a> RowCheck<'a> {
         ROUTES.to_vec()..vec![ROUTES[0], ROUTES[1] + 1]
     }
 
-    /// Checks a pair if it is a row at risk. `hash_bytes` is the length of the hash with which positions start.
-    pub fn visit(&mut self, key: &[u8], value: &[u8], hash_bytes: usize) {
-        let Some((position, name, row_key)) = split_row(key) else { return };
-        let Some(&table) = self.tables.get(&name[..]) else { return };
+    /// Checks a pair if it is a row at risk. `hash_bytes` is the length of the hash with which positions start. `stored`
+    /// returns the key's value before the migration.
+    ///
+    /// # Errors
+    /// Fails if `stored` does.
+    pub fn visit<E>(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        hash_bytes: usize,
+        stored: impl FnOnce() -> Result<Option<Vec<u8>>, E>,
+    ) -> Result<(), E> {
+        let Some((position, name, row_key)) = split_row(key) else { return Ok(()) };
+        let Some(&table) = self.tables.get(&name[..]) else { return Ok(()) };
         self.rows += 1;
-        let Some((kind, path, message)) = self.examine(table, row_key, value) else { return };
-        let problem = self.problems.entry((name, kind)).or_insert_with_key(|(name, _)| {
-            let key_type = table
-                .map_or_else(|| KeyType::of(&crate::Shape::Text.into()), |table| KeyType::of(&table.key));
-            let key = key_type.decode(row_key).unwrap_or_else(|| bytes_json(row_key));
-            let route = match position.get(hash_bytes..) {
-                None | Some([]) => String::new(),
-                Some(route) => format!(" under the routing key {:.KEY_CHARS_MAX$}", bytes_json(route)),
-            };
-            let (table, row) =
-                (String::from_utf8_lossy(name).into(), format!("{key:.KEY_CHARS_MAX$}{route}"));
-            RowProblem { kind, table, rows: 0, row, path, message }
-        });
-        problem.rows += 1;
+        let row_name = || row_name(table, position.get(hash_bytes..).unwrap_or_default(), row_key);
+        if let Some(erased) = self.erased.get_mut(&name[..]) {
+            erased.visit(value, stored, row_name)?;
+        }
+        if let Some((kind, path, message)) = self.examine(table, row_key, value) {
+            let problem = self.problems.entry((name, kind)).or_insert_with_key(|(name, _)| {
+                let table = String::from_utf8_lossy(name).into();
+                RowProblem { kind, table, rows: 0, row: row_name(), path, message }
+            });
+            problem.rows += 1;
+        }
+        Ok(())
     }
 
     /// Returns the key at which a scan continues after `key`. It skips the rest of an index, or of a table that is not at risk.
@@ -125,7 +139,15 @@ impl<'a> RowCheck<'a> {
 
     /// Returns the number of rows that were checked, and their problems by table.
     #[must_use]
-    pub fn finish(self) -> (u64, Vec<RowProblem>) {
+    pub fn finish(mut self) -> (u64, Vec<RowProblem>) {
+        for (name, fields) in self.erased {
+            let Some(Erased { field, rows, first_row: row }) = fields.first() else { continue };
+            let (kind, table) = (RowProblemKind::LeftBehind, String::from_utf8_lossy(name).into());
+            let path = format!("row{}", field_path(&field.name));
+            let message =
+                "has a value, but no migrated row has one; does the migration's old type lack it?".into();
+            self.problems.insert((name.to_vec(), kind), RowProblem { kind, table, rows, row, path, message });
+        }
         (self.rows, self.problems.into_values().collect())
     }
 
@@ -163,9 +185,19 @@ impl<'a> RowCheck<'a> {
             let message = format!("has its default but is not stored, so the index {index} omits the row");
             return Some((RowProblemKind::Unindexed, format!("row{}", field_path(field)), message));
         }
-        let message = "is unknown to the new version, which drops it whenever it writes the row";
+        let message = "is unknown to the other version, which drops it whenever it writes the row";
         Some((RowProblemKind::UnknownField, format!("row{}", unknown?), message.to_owned()))
     }
+}
+
+fn row_name(table: Option<&Table>, routing_key: &[u8], key: &[u8]) -> String {
+    let key_type =
+        table.map_or_else(|| KeyType::of(&crate::Shape::Text.into()), |table| KeyType::of(&table.key));
+    let key = key_type.decode(key).unwrap_or_else(|| bytes_json(key));
+    if routing_key.is_empty() {
+        return format!("{key:.KEY_CHARS_MAX$}");
+    }
+    format!("{key:.KEY_CHARS_MAX$} under the routing key {:.KEY_CHARS_MAX$}", bytes_json(routing_key))
 }
 
 /// Lists the indexed fields that have a default, each after the name of its index.

@@ -327,11 +327,9 @@ impl DevPlugin {
             Err(failure) => return Ok(vec![format!("the rows were not checked: {}", failure.message)]),
         };
         findings.judge(&plan.name, &plan.plugin, Occasion::Upgrade).map_err(|failure| {
-            failure.remedy(format!(
-                "{}, or {}",
-                rows::MIGRATION_REMEDY,
-                self.reset_remedy(&plan.name.to_string())
-            ))
+            let first =
+                if failure.reason == reason::UPGRADE_DIFFERS { rows::MIGRATION_REMEDY } else { "save again" };
+            failure.remedy(format!("{first}, or {}", self.reset_remedy(&plan.name.to_string())))
         })
     }
 

@@ -21,7 +21,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const SEARCH_TIME_DIVISOR: u32 = 5;
 
 /// Checks an upgrade to `target`, or without one, a rollback. If the check itself fails, it only warns, because the
-/// change may be what repairs the group. For the same reason, it skips a single range.
+/// change may be what repairs the group. For the same reason, it skips a single range. The exception is a migration,
+/// which may not be reversible.
 pub(super) async fn check(
     client: &Client,
     name: &GroupName,
@@ -33,17 +34,17 @@ pub(super) async fn check(
     else {
         return Ok(());
     };
-    let occasion = if target.is_some() { Occasion::Upgrade } else { Occasion::Rollback };
-    let check = async {
-        let Some((running, target)) = versions(client, name, &group, &described.upgrades, target).await?
-        else {
-            return Ok(None);
-        };
-        let lines = stranded(client, name, &group, &running, &target).await?;
-        Ok::<_, Failure>(Some((lines, target.to_string())))
+    let (running, plugin) = match versions(client, name, &group, &described.upgrades, target).await {
+        Ok(Some(versions)) => versions,
+        Ok(None) => return Ok(()),
+        Err(failure) => {
+            warn_unchecked("pending calls and the rows", &failure);
+            return Ok(());
+        }
     };
-    match check.await {
-        Ok(Some((lines, _))) if !lines.is_empty() => {
+    match stranded(client, name, &group, &running, &plugin).await {
+        Ok(lines) if lines.is_empty() => {}
+        Ok(lines) => {
             let version = target.map_or_else(|| "the previous version".to_owned(), ToString::to_string);
             let message = format!("{version} has breaking changes for the pending calls of {name}");
             let failure = Failure::new(reason::CALLS_PENDING, message).cause(lines.join("\n"));
@@ -52,17 +53,29 @@ pub(super) async fn check(
                 errors::CALLS_PENDING.remedy
             )));
         }
-        Ok(Some((_, plugin))) => match rows::check(client, name, &plugin).await {
-            Ok(findings) => rows::warn(name, &findings.unwrap_or_default().judge(name, &plugin, occasion)?),
-            Err(failure) if is_reported_later(&failure) => {}
-            Err(failure) => note(&format!("warning: the rows were not checked: {}", failure.message)),
-        },
-        Err(failure) if !is_reported_later(&failure) => {
-            note(&format!("warning: the pending calls were not checked: {}", failure.message));
+        Err(failure) => warn_unchecked("pending calls", &failure),
+    }
+    let occasion = if target.is_some() { Occasion::Upgrade } else { Occasion::Rollback };
+    match rows::check(client, name, &plugin.to_string()).await {
+        Ok(findings) => {
+            rows::warn(name, &findings.unwrap_or_default().judge(name, &plugin.to_string(), occasion)?)
         }
-        _ => {}
+        Err(failure) if is_reported_later(&failure) => {}
+        Err(failure) => {
+            let next = compatibility::candidate(client, name, &plugin).await.unwrap_or_default();
+            if next.is_some_and(|next| running.iter().any(|old| old.state_version != next.state_version)) {
+                return Err(rows::unchecked(name, failure.message));
+            }
+            warn_unchecked("rows", &failure);
+        }
     }
     Ok(())
+}
+
+fn warn_unchecked(subject: &str, failure: &Failure) {
+    if !is_reported_later(failure) {
+        note(&format!("warning: the {subject} were not checked: {}", failure.message));
+    }
 }
 
 /// Whether the change itself fails with this error.

@@ -106,7 +106,13 @@ async fn upgrade(arguments: &UpgradeArguments, output: Output) -> Result<(), Fai
     let options = &arguments.verify;
     if options.verify || options.verify_only {
         for range in range_names(&client, &arguments.name).await? {
-            verify(&client, &arguments.name, &range, plugin, options.accept_differences, output).await?;
+            let verified =
+                verify(&client, &arguments.name, &range, plugin, options.accept_differences, output).await;
+            if verified.as_ref().is_err_and(|failure| failure.reason == reason::UPGRADE_DIFFERS) {
+                // The author should see the affected rows before accepting the differences.
+                verify_rows(&client, &arguments.name, &plugin.to_string(), true).await.ok();
+            }
+            verified?;
         }
         verify_rows(&client, &arguments.name, &plugin.to_string(), options.accept_differences).await?;
     } else if !options.accept_differences {

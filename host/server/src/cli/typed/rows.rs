@@ -5,10 +5,14 @@ use crate::cli::{
     group::range_names,
     output::{count, note},
 };
-use quorate_client::{Client, RowProblem, RowProblemKind};
-use quorate_proto::reason;
+use quorate_client::{Client, ClientError, RowProblem, RowProblemKind};
+use quorate_proto::{reason, v1::CheckRowsResponse};
 use quorate_types::GroupName;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
+
+/// The timeout for a range once `--timeout` has proved too short. It is the default of a node's `request_max_ms`.
+const LONG_TIMEOUT: Duration = Duration::from_mins(5);
+const INCOMPLETE: &str = "not all rows were checked in time, or another tenant was waiting to upgrade";
 
 pub(crate) const MIGRATION_REMEDY: &str =
     "convert, move or delete these rows in the migration to a higher state version";
@@ -40,9 +44,16 @@ pub(crate) async fn check(
     group: &GroupName,
     plugin: &str,
 ) -> Result<Option<RowFindings>, Failure> {
-    let mut findings = RowFindings::default();
-    for range in range_names(client, group).await? {
-        let checked = match client.check_rows(&range, plugin).await {
+    let (mut findings, mut client) = (RowFindings::default(), client.clone());
+    for range in range_names(&client, group).await? {
+        let mut checked = client.check_rows(&range, plugin).await;
+        // Only a range that needs the time gets it, so that one without a leader fails within `--timeout`.
+        if ran_out_of_time(&checked) {
+            note(&format!("still checking the rows of {range}"));
+            client = client.with_deadline(client.config().deadline.max(LONG_TIMEOUT));
+            checked = client.check_rows(&range, plugin).await;
+        }
+        let checked = match checked {
             Err(error) if error.reason == reason::NOT_FINALIZED => {
                 note(&format!("warning: the rows of {group} were not checked: {}", error.message));
                 return Ok(None);
@@ -59,6 +70,21 @@ pub(crate) async fn check(
         }
     }
     Ok(Some(findings))
+}
+
+fn ran_out_of_time(checked: &Result<CheckRowsResponse, ClientError>) -> bool {
+    match checked {
+        Ok(checked) => checked.stopped,
+        // The second reason includes a long wait for other verifications.
+        Err(error) => [reason::DEADLINE_EXCEEDED, reason::UPGRADE_UNVERIFIED].contains(&&*error.reason),
+    }
+}
+
+/// The failure of a command that must not proceed without the check.
+pub(crate) fn unchecked(group: &GroupName, cause: impl Into<String>) -> Failure {
+    Failure::new(reason::UPGRADE_UNVERIFIED, format!("failed to check the rows of {group}"))
+        .cause(cause)
+        .remedy("fix the cause and retry, or use --accept-differences to proceed without this check")
 }
 
 impl RowFindings {
@@ -81,7 +107,12 @@ impl RowFindings {
         };
         let refused: Vec<_> = self.problems.values().filter(refuses).map(describe).collect();
         if refused.is_empty() {
-            return Ok(self.lines());
+            let must_be_complete = self.migrates || occasion == Occasion::Verification;
+            return if self.is_incomplete && must_be_complete {
+                Err(unchecked(group, INCOMPLETE))
+            } else {
+                Ok(self.lines())
+            };
         }
         let remedy = if occasion == Occasion::Rollback {
             "upgrade to a fixed version that can read these rows"
@@ -98,8 +129,7 @@ impl RowFindings {
 
     /// Describes all findings.
     pub(crate) fn lines(&self) -> Vec<String> {
-        let incomplete =
-            self.is_incomplete.then(|| "not all rows were checked in time; raise --timeout, or retry when no other tenant is upgrading".to_owned());
+        let incomplete = self.is_incomplete.then(|| INCOMPLETE.to_owned());
         self.problems.values().map(describe).chain(incomplete).collect()
     }
 }
@@ -120,4 +150,31 @@ pub(crate) fn warn(group: &GroupName, warnings: &[String]) {
 fn describe(RowProblem { table, rows, row, path, message, .. }: &RowProblem) -> String {
     let subject = if path.is_empty() { "it" } else { path };
     format!("table {table}, key {row}: {subject} {message} ({})", count(*rows, "row", "rows"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn incomplete_check_stops_a_migration_or_a_verification() {
+        let group = "a/shop".parse().expect("a name");
+        for (migrates, occasion, proceeds) in [
+            (true, Occasion::Upgrade, false),
+            (true, Occasion::Rollback, false),
+            (false, Occasion::Verification, false),
+            (false, Occasion::Upgrade, true),
+            (false, Occasion::Rollback, true),
+        ] {
+            let findings = RowFindings { migrates, is_incomplete: true, ..RowFindings::default() };
+            let judged =
+                findings.judge(&group, "a/shop@2", occasion).map_err(|failure| failure.reason.to_string());
+            let expected = if proceeds {
+                Ok(vec![INCOMPLETE.to_owned()])
+            } else {
+                Err(reason::UPGRADE_UNVERIFIED.to_owned())
+            };
+            assert_eq!(judged, expected);
+        }
+    }
 }

@@ -57,6 +57,7 @@ async fn upgrade_deploy_and_rollback_name_the_rows_that_they_would_lose() {
         let left_behind = r#"table drafts, key 1 under the routing key "ada": it is in a table that the new version lacks (2 rows)"#;
         assert!(refused.contains(left_behind) && refused.contains("UPGRADE_DIFFERS"), "{refused}");
     }
+    assert_output(&cluster, "group upgrade a/shop a/shop@2 --verify-only", 1, FORGOTTEN);
     // Without commands to replay, only the rows differ.
     run(&cluster, "group snapshot a/shop");
     assert_output(&cluster, "group upgrade a/shop a/shop@2 --verify", 1, FORGOTTEN);
@@ -77,7 +78,7 @@ async fn upgrade_deploy_and_rollback_name_the_rows_that_they_would_lose() {
     submit("zoë", edit(&key, br#"{"status":"open"}"#)).await;
     assert_output(&cluster, "group rollback a/shop", 1, FORGOTTEN);
     submit("zoë", edit(&key, br#"{"status":"open","total":"1","paid":true,"note":"new"}"#)).await;
-    assert_output(&cluster, "group rollback a/shop", 0, "row.note is unknown to the new version");
+    assert_output(&cluster, "group rollback a/shop", 0, "row.note is unknown to the other version");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

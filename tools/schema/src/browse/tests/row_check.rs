@@ -35,7 +35,7 @@ fn check(group: &Group, old: &Value, new: &Value) -> (Vec<String>, usize) {
     let Some(mut check) = RowCheck::new(&old, &new) else { return (Vec::new(), 0) };
     let (mut keys, mut reads) = (RowCheck::keys(), 0);
     while let Some((key, value)) = group.pairs.range(keys.clone()).next() {
-        check.visit(key, value, group.position(b"").len());
+        check.visit(key, value, group.position(b"").len(), || Err("nothing is migrated")).expect("not read");
         keys.start = check.resume_after(key);
         reads += 1;
     }
@@ -77,8 +77,35 @@ fn new_table_is_checked_after_a_migration() {
     put(&mut group, "", "added", "a", "7");
     let new = Description { state_version: 1, ..description(&json!({"added": table(&record(&json!({})))})) };
     let mut check = RowCheck::new(&old, &new).expect("the table is at risk");
-    group.pairs.iter().for_each(|(key, value)| check.visit(key, value, 0));
+    group.pairs.iter().try_for_each(|(key, value)| check.visit(key, value, 0, || Err(()))).expect("not read");
     assert_eq!(check.finish().1[0].kind, RowProblemKind::Misfit);
+}
+
+#[test]
+fn field_that_a_migration_erases_from_all_rows_is_reported() {
+    let row = json!({"type": "object", "properties": {"note": {"type": "string"}, "tier": {"default": 0}}});
+    let old = description(&json!({"t": table(&row)}));
+    let new = Description { state_version: 1, ..old.clone() };
+    let group = |rows: [&str; 3]| {
+        let mut group = Group::default();
+        ["a", "b", "c"].into_iter().zip(rows).for_each(|(key, row)| put(&mut group, "", "t", key, row));
+        group
+    };
+    let stored = group(["{}", r#"{"note":"x","tier":1}"#, r#"{"note":"y"}"#]);
+    for (migrated, expected) in [
+        (["{}", r#"{"tier":1}"#, "{}"], r#"row.note of "b" x2"#),
+        (["{}", r#"{"note":"x","tier":0}"#, "{}"], r#"row.tier of "b" x1"#),
+        ([r#"{"note":"moved","tier":1}"#, "{}", "{}"], ""),
+    ] {
+        let mut check = RowCheck::new(&old, &new).expect("the table is at risk");
+        for (key, value) in &group(migrated).pairs {
+            check.visit(key, value, 0, || Ok::<_, ()>(stored.pairs.get(key).cloned())).expect("read");
+        }
+        let problems = check.finish().1.into_iter();
+        let found: Vec<_> =
+            problems.map(|found| format!("{} of {} x{}", found.path, found.row, found.rows)).collect();
+        assert_eq!(found.concat(), expected);
+    }
 }
 
 #[test]
@@ -88,7 +115,10 @@ fn each_kind_of_value_is_checked() {
     let deep = r#"{"next":{"a":"#.repeat(40) + "1" + &"}}".repeat(40);
     for (ty, fitting, misfit, expected) in [
         (integer.clone(), "3", "3.5", "row is 3.5, not integer"),
-        (integer.clone(), "-9007199254740991", "9007199254740992", "not integer"),
+        (integer.clone(), "-9007199254740991", "9007199254740992", "within ±2^53"),
+        (json!({"type": "integer", "multipleOf": 5}), "10", "7", "its multipleOf is 5"),
+        (json!({"type": "number", "multipleOf": 0.1}), "0.3", "0.35", "its multipleOf is 0.1"),
+        (format("int64"), "7", "9007199254740993", "write it as a string"),
         (json!({"type": "integer", "maximum": 5}), "5", "6", "row is 6, but its maximum is 5"),
         (json!({"type": "number", "exclusiveMinimum": 0}), "0.1", "0", "its exclusiveMinimum is 0"),
         (json!({"type": "string", "maxLength": 2}), r#""éé""#, r#""abc""#, "its maxLength is 2"),
