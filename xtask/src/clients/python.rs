@@ -49,7 +49,7 @@ const TYPE_TESTS: [&str; 4] = [
 const PROBE: &str = "tests/typed/python";
 
 fn check_toolchain() -> Result<()> {
-    require("Python", Command::new("python3").arg("--version"), (3, 11))?;
+    require("Python", Command::new("python3").arg("--version"), (3, 15))?;
     if !succeeds(Command::new("python3").args(["-c", "import ensurepip, venv"])) {
         return Err(unavailable("Python's venv module is not installed (on Debian, install python3-venv)"));
     }

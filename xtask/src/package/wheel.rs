@@ -44,7 +44,7 @@ pub(super) fn guest_sdk(to: &Destination) -> Result<PathBuf> {
     let tree = Tree::new()?;
     tree.copy_sources("guest-sdk/python/quorate", "quorate")?;
     tree.write("quorate/py.typed", "")?;
-    pack(&tree, "quorate-guest", "Summary: The SDK for Quorate plugins\nRequires-Python: >=3.11", "any", to)
+    pack(&tree, "quorate-guest", "Summary: The SDK for Quorate plugins\nRequires-Python: >=3.14", "any", to)
 }
 
 fn pack(tree: &Tree, name: &str, fields: &str, platform: &str, to: &Destination) -> Result<PathBuf> {

@@ -4,7 +4,7 @@ import asyncio
 from collections import OrderedDict
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeAlias
+from typing import Any
 
 import grpc
 
@@ -23,7 +23,7 @@ _MESSAGE_MAX_BYTES = 256 * 1024
 _OVERHEAD_BYTES = 900
 _ALIASES_MAX = 16_384 - _MESSAGE_MAX_BYTES // _OVERHEAD_BYTES
 
-_Call: TypeAlias = "grpc.aio.StreamStreamCall[Any, pb.BatchResponse]"
+type _Call = grpc.aio.StreamStreamCall[Any, pb.BatchResponse]
 
 
 class BatchStream:

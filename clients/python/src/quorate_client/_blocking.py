@@ -6,7 +6,7 @@ import functools
 import inspect
 import threading
 from collections.abc import Callable, Coroutine, Iterable
-from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, Self
 
 from . import _fork, _gevent
 from ._client import TIMEOUT_S, AsyncClient
@@ -17,15 +17,11 @@ from ._live import StateCallback
 from ._types import Answer, Event, Gap, Progress, Snapshot
 from ._watch import AsyncReader, AsyncWatch
 
-P = ParamSpec("P")
-T = TypeVar("T")
-U = TypeVar("U")
-
 _lock = threading.Lock()
 _loop: asyncio.AbstractEventLoop | None = None
 
 
-def _run(function: Callable[P, Coroutine[Any, Any, T]], /, *args: P.args, **kwargs: P.kwargs) -> T:
+def _run[**P, T](function: Callable[P, Coroutine[Any, Any, T]], /, *args: P.args, **kwargs: P.kwargs) -> T:
     global _loop
     _fork.enter()
     with _lock:
@@ -44,7 +40,7 @@ def _run(function: Callable[P, Coroutine[Any, Any, T]], /, *args: P.args, **kwar
         future.cancel()
 
 
-def _wrapping(
+def _wrapping[**P, T, U](
     method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]], wrap: Callable[[T], U]
 ) -> Callable[Concatenate[Any, P], U]:
     """Derives a blocking method with the parameters and documentation of `method`, and wraps its result."""
@@ -58,13 +54,13 @@ def _wrapping(
     return call
 
 
-def _blocking(
+def _blocking[**P, T](
     method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[Any, P], T]:
     return _wrapping(method, lambda result: result)
 
 
-class _Items(Generic[T]):
+class _Items[T]:
     def __init__(self, inner: AsyncReader[T]) -> None:
         self._inner = inner
 
@@ -134,11 +130,11 @@ class Group:
         """The group's name, as `tenant/name`."""
         return self._inner.name
 
-    def for_key(self, key: bytes | str) -> "Group":
+    def for_key(self, key: bytes | str) -> Group:
         """Returns a handle whose calls go to the range that owns a routing key. See `AsyncGroup.for_key`."""
         return Group(self._inner.for_key(key))
 
-    def before_key(self, key: bytes | str) -> "Group":
+    def before_key(self, key: bytes | str) -> Group:
         """Returns a handle for the range directly below a key. See `AsyncGroup.before_key`."""
         return Group(self._inner.before_key(key))
 

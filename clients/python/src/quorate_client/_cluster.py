@@ -5,7 +5,6 @@ import copy
 import math
 import time
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from . import _fork, _validate
 from ._alarms import Alarms
@@ -16,8 +15,6 @@ from ._errors import OutcomeUnknown, QuorateError, closed
 from ._failure import Failure
 from ._requests import Command, Request
 from ._route import Nodes, Route
-
-T = TypeVar("T")
 
 # A shorter retry is unlikely to succeed, and would turn a definite error into an unknown outcome.
 RETRY_MIN_S = 0.05
@@ -82,7 +79,7 @@ class Cluster:
             await asyncio.wait([connection.closed for connection in self._open])
 
 
-class Call(Generic[T]):
+class Call[T]:
     """All attempts of one request. The deadline may be infinite.
 
     A slow node looks like a frozen one. So an attempt stays in flight while the request also goes to the

@@ -11,12 +11,9 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from types import SimpleNamespace
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 import grpc
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 def is_active() -> bool:
@@ -40,7 +37,7 @@ class _GreenletExecutor(ThreadPoolExecutor):
     At exit, the main thread joins a pool's workers, which can hang for another thread's greenlets.
     """
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         future: Future[T] = Future()
 
         def run() -> None:

@@ -14,7 +14,7 @@ from ._live import AsyncLive, LiveReader, StateCallback
 from ._proto import commands_pb2 as pb
 from ._proto import consumers_pb2
 from ._proto.quorate_pb2 import Route as KeyRoute
-from ._requests import Command, M, Query, Unary
+from ._requests import Command, Query, Unary
 from ._router import Deduplication, Router
 from ._submitter import Submitter
 from ._subscription import Subscription
@@ -52,7 +52,7 @@ class AsyncGroup:
         """The group's name, as `tenant/name`."""
         return self._name
 
-    def for_key(self, key: bytes | str) -> "AsyncGroup":
+    def for_key(self, key: bytes | str) -> AsyncGroup:
         """Returns a handle whose commands and queries go to the range that owns a routing key.
 
         The key has up to 4,096 bytes. Each method's guarantees also hold while ranges split and merge. An
@@ -60,7 +60,7 @@ class AsyncGroup:
         """
         return self._with_route(key, before=False)
 
-    def before_key(self, key: bytes | str) -> "AsyncGroup":
+    def before_key(self, key: bytes | str) -> AsyncGroup:
         """Like `for_key`, for the range that owns the keys directly below `key`, as a reverse scan requires.
 
         The empty key selects the last range.
@@ -269,11 +269,13 @@ class AsyncGroup:
             await self._consumers("Delete", message, consumers_pb2.DeleteConsumerResponse, timeout)
         ).deleted
 
-    async def _consumers(self, method: str, message: Message, response: type[M], timeout: float | None) -> M:
+    async def _consumers[M: Message](
+        self, method: str, message: Message, response: type[M], timeout: float | None
+    ) -> M:
         request = Unary(self._name, f"Consumers/{method}", message, response, leader_only=method != "List")
         return await Call(self._cluster, request, self._cluster.deadline(timeout)).run()
 
-    def _with_route(self, key: bytes | str, before: bool) -> "AsyncGroup":
+    def _with_route(self, key: bytes | str, before: bool) -> AsyncGroup:
         route = KeyRoute(key=_validate.routing_key(key), before=before)
         return AsyncGroup(self._cluster, self._submitter, self._router, self._name, route)
 

@@ -5,7 +5,7 @@ import inspect
 import math
 import time
 from collections.abc import Callable
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 import grpc
 
@@ -26,12 +26,12 @@ from ._stream import Open, read
 from ._types import Answer
 from ._watch import AsyncItems
 
-_Stream: TypeAlias = "grpc.aio.UnaryStreamCall[Any, pb.LiveQueryResponse]"
-_Started: TypeAlias = tuple[_Stream, pb.LiveQueryResponse]
+type _Stream = grpc.aio.UnaryStreamCall[Any, pb.LiveQueryResponse]
+type _Started = tuple[_Stream, pb.LiveQueryResponse]
 
 # Whether a live query's last answer is current. It is `signed-out` without a token that nodes accept.
-LiveState: TypeAlias = Literal["connecting", "live", "reconnecting", "signed-out"]
-StateCallback: TypeAlias = Callable[[LiveState, QuorateError | None], object]
+type LiveState = Literal["connecting", "live", "reconnecting", "signed-out"]
+type StateCallback = Callable[[LiveState, QuorateError | None], object]
 
 # Retried only after an answer: a node may still count the previous stream, and the token source may recover.
 _RECONNECT_REASONS = {"QUOTA_EXCEEDED", "TOKEN_MISSING"}

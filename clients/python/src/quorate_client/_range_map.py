@@ -40,7 +40,7 @@ class RangeMap:
         try:
             # A node omits a very long end. The neighbor then gets the whole interval, and refuses the rest.
             end, neighbor = bytes.fromhex(metadata.get("range_end", "")), metadata["neighbor"]
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             return
         index = self._reached(route, self._starts) - 1
         if not (self._sharded and self._names[index] == refused_by and self._reached(route, [end])):

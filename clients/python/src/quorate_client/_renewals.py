@@ -37,7 +37,7 @@ class Deferral:
     # The failures, and the renewal in flight.
     started: int
 
-    def ends_call(self, first: "Deferral") -> bool:
+    def ends_call(self, first: Deferral) -> bool:
         """Whether a renewal that started after the call's first deferral has left the client signed out.
 
         An earlier one may predate the application's new token.
@@ -48,7 +48,7 @@ class Deferral:
 class Turn:
     """Admits one gRPC call."""
 
-    def __init__(self, renewals: "Renewals", round_number: int) -> None:
+    def __init__(self, renewals: Renewals, round_number: int) -> None:
         self._renewals: Renewals | None = renewals
         self._round = round_number
 

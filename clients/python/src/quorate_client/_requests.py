@@ -5,7 +5,6 @@ import hashlib
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from google.protobuf.message import Message
 from grpc.aio import Channel
@@ -18,13 +17,10 @@ from ._proto import plugins_pb2, quorate_pb2
 from ._session import Session
 from ._status import preserve_status
 
-T = TypeVar("T")
-M = TypeVar("M", bound=Message)
-
 _UPLOAD_CHUNK_BYTES = 256 * 1024
 
 
-class Request(ABC, Generic[T]):
+class Request[T](ABC):
     """A request whose response has type `T`."""
 
     group: str
@@ -50,7 +46,7 @@ class Request(ABC, Generic[T]):
 
 
 @dataclass
-class Unary(Request[M]):
+class Unary[M: Message](Request[M]):
     group: str
     method: str
     message: Message
@@ -132,7 +128,7 @@ class Query(Unary[pb.QueryResponse]):
         self.payload = message.request
         self.size = len(self.payload) + (0 if self.route is None else len(self.route.key))
 
-    def to(self, group: str) -> "Query":
+    def to(self, group: str) -> Query:
         """Returns the same query, addressed to a group or range."""
         if group == self.group:
             return self

@@ -4,7 +4,7 @@ import asyncio
 import math
 from collections import defaultdict
 from collections.abc import Awaitable, Callable
-from typing import Literal, TypeVar
+from typing import Literal
 
 import grpc
 
@@ -17,7 +17,6 @@ from ._range_map import RangeMap, range_id
 from ._requests import Unary
 from ._route import MOVING_BACKOFF_MAX_S, backoff
 
-T = TypeVar("T")
 Deduplication = Literal["session", "idempotency_key"] | None
 
 _PAGE_RANGES = 1000
@@ -47,7 +46,7 @@ class Router:
         self._maps: dict[str, RangeMap] = {}
         self._fetching: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
 
-    def send(
+    def send[T](
         self,
         group: str,
         route: KeyRoute | None,
@@ -68,7 +67,7 @@ class Router:
             if error.reason != "GROUP_NOT_FOUND":
                 raise
 
-    async def _search(
+    async def _search[T](
         self,
         group: str,
         route: KeyRoute,

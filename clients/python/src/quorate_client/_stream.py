@@ -1,20 +1,19 @@
 """Opens and reads the response streams of watches and live queries."""
 
 import asyncio
-from typing import Any, TypeVar
+from typing import Any
 
 import grpc
+from google.protobuf.message import Message
 
 from ._attempt import Attempt
 from ._cluster import Call
 from ._connection import Connection
-from ._requests import M
 
 # A stream, and its first message.
-S = TypeVar("S", bound=tuple[grpc.aio.Call, object])
 
 
-class Open(Call[S]):
+class Open[S: tuple[grpc.aio.Call, object]](Call[S]):
     """Keeps the stream and connection of the attempt that wins, and cancels the other streams."""
 
     connection: Connection | None = None
@@ -31,7 +30,7 @@ class Open(Call[S]):
         return attempt
 
 
-async def read(stream: "grpc.aio.UnaryStreamCall[Any, M]", kind: type[M], timeout: float) -> M:
+async def read[M: Message](stream: grpc.aio.UnaryStreamCall[Any, M], kind: type[M], timeout: float) -> M:
     async with asyncio.timeout(timeout):
         response = await stream.read()
     if not isinstance(response, kind):

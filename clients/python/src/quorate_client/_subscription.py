@@ -2,7 +2,7 @@
 
 import asyncio
 import math
-from typing import Any, TypeAlias
+from typing import Any
 
 import grpc
 
@@ -18,8 +18,8 @@ from ._route import backoff
 from ._stream import Open, read
 from ._types import Event, Gap, Progress
 
-_Stream: TypeAlias = "grpc.aio.UnaryStreamCall[Any, pb.WatchResponse]"
-_Started: TypeAlias = tuple[_Stream, pb.WatchStarted]
+type _Stream = grpc.aio.UnaryStreamCall[Any, pb.WatchResponse]
+type _Started = tuple[_Stream, pb.WatchStarted]
 
 _IDLE_TIMEOUT_S = 15.0
 

@@ -4,7 +4,7 @@ import asyncio
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import Generic, Self, TypeVar
+from typing import Self
 
 from . import _fork, _outcome
 from ._cluster import Call, Cluster
@@ -16,10 +16,8 @@ from ._router import Router
 from ._subscription import Subscription
 from ._types import Event, Gap, Progress, Snapshot
 
-T = TypeVar("T")
 
-
-class AsyncReader(ABC, Generic[T]):
+class AsyncReader[T](ABC):
     """Provides `async for` and `async with` in terms of `next` and `close`."""
 
     @abstractmethod
@@ -41,7 +39,7 @@ class AsyncReader(ABC, Generic[T]):
         await self.close()
 
 
-class AsyncItems(AsyncReader[T]):
+class AsyncItems[T](AsyncReader[T]):
     """An asynchronous iterator for one reader. It ends when it or its client is closed."""
 
     def __init__(self, cluster: Cluster, release: Callable[[], None]) -> None:

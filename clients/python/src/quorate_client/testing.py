@@ -80,7 +80,7 @@ class DevServer:
         watchdog.start()
         try:
             return str(json.loads(process.stdout.readline())["address"])
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             raise RuntimeError(
                 f"`quorate dev` failed, or did not start within {timeout} s:\n{self.log()}"
             ) from None

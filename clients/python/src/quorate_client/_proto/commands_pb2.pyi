@@ -105,7 +105,7 @@ class SubmitResponse(_message.Message):
     position: _quorate_pb2.Position
     outcome: _quorate_pb2.Outcome
     repeated: bool
-    def __init__(self, position: _Optional[_Union[_quorate_pb2.Position, _Mapping]] = ..., outcome: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ..., repeated: bool = ...) -> None: ...
+    def __init__(self, position: _Optional[_Union[_quorate_pb2.Position, _Mapping]] = ..., outcome: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ..., repeated: _Optional[bool] = ...) -> None: ...
 
 class SubmitStreamRequest(_message.Message):
     __slots__ = ("group", "sequence", "command", "ticket", "timeout_ms", "idempotency_key", "route")
@@ -294,7 +294,7 @@ class WatchRequest(_message.Message):
     consumer: str
     progress: bool
     key: bytes
-    def __init__(self, group: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., after: _Optional[str] = ..., after_index: _Optional[int] = ..., from_oldest: bool = ..., consumer: _Optional[str] = ..., progress: bool = ..., key: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, group: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., after: _Optional[str] = ..., after_index: _Optional[int] = ..., from_oldest: _Optional[bool] = ..., consumer: _Optional[str] = ..., progress: _Optional[bool] = ..., key: _Optional[bytes] = ...) -> None: ...
 
 class WatchResponse(_message.Message):
     __slots__ = ("started", "event", "missed", "progress")
@@ -314,7 +314,7 @@ class WatchStarted(_message.Message):
     RETAINED_FIELD_NUMBER: _ClassVar[int]
     cursor: str
     retained: bool
-    def __init__(self, cursor: _Optional[str] = ..., retained: bool = ...) -> None: ...
+    def __init__(self, cursor: _Optional[str] = ..., retained: _Optional[bool] = ...) -> None: ...
 
 class WatchProgress(_message.Message):
     __slots__ = ("cursor",)

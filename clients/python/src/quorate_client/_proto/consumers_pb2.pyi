@@ -14,13 +14,13 @@ class CreateConsumerRequest(_message.Message):
     group: str
     name: str
     from_oldest: bool
-    def __init__(self, group: _Optional[str] = ..., name: _Optional[str] = ..., from_oldest: bool = ...) -> None: ...
+    def __init__(self, group: _Optional[str] = ..., name: _Optional[str] = ..., from_oldest: _Optional[bool] = ...) -> None: ...
 
 class CreateConsumerResponse(_message.Message):
     __slots__ = ("created",)
     CREATED_FIELD_NUMBER: _ClassVar[int]
     created: bool
-    def __init__(self, created: bool = ...) -> None: ...
+    def __init__(self, created: _Optional[bool] = ...) -> None: ...
 
 class ListConsumersRequest(_message.Message):
     __slots__ = ("group",)
@@ -76,4 +76,4 @@ class DeleteConsumerResponse(_message.Message):
     __slots__ = ("deleted",)
     DELETED_FIELD_NUMBER: _ClassVar[int]
     deleted: bool
-    def __init__(self, deleted: bool = ...) -> None: ...
+    def __init__(self, deleted: _Optional[bool] = ...) -> None: ...

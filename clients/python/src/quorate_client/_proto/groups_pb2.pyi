@@ -126,7 +126,7 @@ class ListGroupsRequest(_message.Message):
     page_token: str
     include_detached: bool
     expand_ranges: bool
-    def __init__(self, tenant: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., include_detached: bool = ..., expand_ranges: bool = ...) -> None: ...
+    def __init__(self, tenant: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., include_detached: _Optional[bool] = ..., expand_ranges: _Optional[bool] = ...) -> None: ...
 
 class ListGroupsResponse(_message.Message):
     __slots__ = ("groups", "next_page_token")
@@ -173,7 +173,7 @@ class Upgrade(_message.Message):
     prepared_nodes: _containers.RepeatedScalarFieldContainer[int]
     outcome: UpgradeOutcome
     settings: SettingsChange
-    def __init__(self, number: _Optional[int] = ..., to: _Optional[str] = ..., digest: _Optional[bytes] = ..., rollback: bool = ..., actor: _Optional[str] = ..., asked_ms: _Optional[int] = ..., prepared_nodes: _Optional[_Iterable[int]] = ..., outcome: _Optional[_Union[UpgradeOutcome, _Mapping]] = ..., settings: _Optional[_Union[SettingsChange, _Mapping]] = ..., **kwargs) -> None: ...
+    def __init__(self, number: _Optional[int] = ..., to: _Optional[str] = ..., digest: _Optional[bytes] = ..., rollback: _Optional[bool] = ..., actor: _Optional[str] = ..., asked_ms: _Optional[int] = ..., prepared_nodes: _Optional[_Iterable[int]] = ..., outcome: _Optional[_Union[UpgradeOutcome, _Mapping]] = ..., settings: _Optional[_Union[SettingsChange, _Mapping]] = ..., **kwargs) -> None: ...
 
 class SettingsChange(_message.Message):
     __slots__ = ("execution", "limits")
@@ -217,7 +217,7 @@ class DeleteGroupRequest(_message.Message):
     PURGE_FIELD_NUMBER: _ClassVar[int]
     name: str
     purge: bool
-    def __init__(self, name: _Optional[str] = ..., purge: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., purge: _Optional[bool] = ...) -> None: ...
 
 class DeleteGroupResponse(_message.Message):
     __slots__ = ("id", "retained_until_ms")
@@ -339,7 +339,7 @@ class RecoverGroupRequest(_message.Message):
     name: str
     survivor_nodes: _containers.RepeatedScalarFieldContainer[int]
     accept_loss: bool
-    def __init__(self, name: _Optional[str] = ..., survivor_nodes: _Optional[_Iterable[int]] = ..., accept_loss: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., survivor_nodes: _Optional[_Iterable[int]] = ..., accept_loss: _Optional[bool] = ...) -> None: ...
 
 class RecoverGroupResponse(_message.Message):
     __slots__ = ("epoch", "members")
@@ -395,7 +395,7 @@ class VerifyUpgradeResponse(_message.Message):
     breaking_changes: _containers.RepeatedCompositeFieldContainer[BreakingChange]
     descriptions_compared: bool
     comparison_failure: str
-    def __init__(self, from_index: _Optional[int] = ..., through_index: _Optional[int] = ..., entries: _Optional[int] = ..., commands: _Optional[int] = ..., differing: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[UpgradeDifference, _Mapping]]] = ..., activation_failure: _Optional[str] = ..., stopped: _Optional[str] = ..., breaking_changes: _Optional[_Iterable[_Union[BreakingChange, _Mapping]]] = ..., descriptions_compared: bool = ..., comparison_failure: _Optional[str] = ...) -> None: ...
+    def __init__(self, from_index: _Optional[int] = ..., through_index: _Optional[int] = ..., entries: _Optional[int] = ..., commands: _Optional[int] = ..., differing: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[UpgradeDifference, _Mapping]]] = ..., activation_failure: _Optional[str] = ..., stopped: _Optional[str] = ..., breaking_changes: _Optional[_Iterable[_Union[BreakingChange, _Mapping]]] = ..., descriptions_compared: _Optional[bool] = ..., comparison_failure: _Optional[str] = ...) -> None: ...
 
 class CheckRowsRequest(_message.Message):
     __slots__ = ("name", "plugin")
@@ -417,7 +417,7 @@ class CheckRowsResponse(_message.Message):
     migrates: bool
     stopped: bool
     migration_failure: str
-    def __init__(self, rows: _Optional[int] = ..., problems: _Optional[_Iterable[_Union[RowProblem, _Mapping]]] = ..., migrates: bool = ..., stopped: bool = ..., migration_failure: _Optional[str] = ...) -> None: ...
+    def __init__(self, rows: _Optional[int] = ..., problems: _Optional[_Iterable[_Union[RowProblem, _Mapping]]] = ..., migrates: _Optional[bool] = ..., stopped: _Optional[bool] = ..., migration_failure: _Optional[str] = ...) -> None: ...
 
 class RowProblem(_message.Message):
     __slots__ = ("kind", "table", "rows", "row", "path", "message")
@@ -445,7 +445,7 @@ class BreakingChange(_message.Message):
     path: str
     message: str
     affects_state: bool
-    def __init__(self, subject: _Optional[str] = ..., path: _Optional[str] = ..., message: _Optional[str] = ..., affects_state: bool = ...) -> None: ...
+    def __init__(self, subject: _Optional[str] = ..., path: _Optional[str] = ..., message: _Optional[str] = ..., affects_state: _Optional[bool] = ...) -> None: ...
 
 class UpgradeDifference(_message.Message):
     __slots__ = ("index", "ordinal", "command", "before", "after", "messages_differ")
@@ -461,7 +461,7 @@ class UpgradeDifference(_message.Message):
     before: _quorate_pb2.Outcome
     after: _quorate_pb2.Outcome
     messages_differ: bool
-    def __init__(self, index: _Optional[int] = ..., ordinal: _Optional[int] = ..., command: _Optional[bytes] = ..., before: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ..., after: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ..., messages_differ: bool = ...) -> None: ...
+    def __init__(self, index: _Optional[int] = ..., ordinal: _Optional[int] = ..., command: _Optional[bytes] = ..., before: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ..., after: _Optional[_Union[_quorate_pb2.Outcome, _Mapping]] = ..., messages_differ: _Optional[bool] = ...) -> None: ...
 
 class RollbackGroupRequest(_message.Message):
     __slots__ = ("name",)
@@ -539,7 +539,7 @@ class GroupPlacement(_message.Message):
     lead: str
     pinned: bool
     replicas: int
-    def __init__(self, spread: _Optional[_Union[Spread, _Mapping]] = ..., lead: _Optional[str] = ..., pinned: bool = ..., replicas: _Optional[int] = ...) -> None: ...
+    def __init__(self, spread: _Optional[_Union[Spread, _Mapping]] = ..., lead: _Optional[str] = ..., pinned: _Optional[bool] = ..., replicas: _Optional[int] = ...) -> None: ...
 
 class PlacementNote(_message.Message):
     __slots__ = ("name", "text")
@@ -561,7 +561,7 @@ class SetGroupPlacementRequest(_message.Message):
     lead: str
     pinned: bool
     replicas: int
-    def __init__(self, name: _Optional[str] = ..., spread: _Optional[_Union[Spread, _Mapping]] = ..., lead: _Optional[str] = ..., pinned: bool = ..., replicas: _Optional[int] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., spread: _Optional[_Union[Spread, _Mapping]] = ..., lead: _Optional[str] = ..., pinned: _Optional[bool] = ..., replicas: _Optional[int] = ...) -> None: ...
 
 class SetGroupPlacementResponse(_message.Message):
     __slots__ = ("placement", "warnings")
@@ -625,7 +625,7 @@ class Group(_message.Message):
     placement: GroupPlacement
     sharding: _ranges_pb2.Sharding
     range: RangeMembership
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., plugin: _Optional[str] = ..., plugin_digest: _Optional[bytes] = ..., kind: _Optional[_Union[_quorate_pb2.MachineKind, str]] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., limits: _Optional[_Union[GroupLimits, _Mapping]] = ..., leader_node: _Optional[int] = ..., changes: _Optional[int] = ..., change: _Optional[_Union[MembersChange, _Mapping]] = ..., checkpoints: _Optional[_Union[_quorate_pb2.CheckpointMode, str]] = ..., upgrades_asked: _Optional[int] = ..., alarms: _Optional[_Iterable[_Union[Alarm, _Mapping]]] = ..., node_alarms: _Optional[_Iterable[_Union[NodeAlarm, _Mapping]]] = ..., paused: bool = ..., execution: _Optional[int] = ..., engine: _Optional[str] = ..., source: _Optional[_Union[GroupSource, _Mapping]] = ..., start_index: _Optional[int] = ..., phase: _Optional[_Union[GroupPhase, str]] = ..., expires_ms: _Optional[int] = ..., epoch: _Optional[int] = ..., created_ms: _Optional[int] = ..., placement: _Optional[_Union[GroupPlacement, _Mapping]] = ..., sharding: _Optional[_Union[_ranges_pb2.Sharding, _Mapping]] = ..., range: _Optional[_Union[RangeMembership, _Mapping]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., plugin: _Optional[str] = ..., plugin_digest: _Optional[bytes] = ..., kind: _Optional[_Union[_quorate_pb2.MachineKind, str]] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., limits: _Optional[_Union[GroupLimits, _Mapping]] = ..., leader_node: _Optional[int] = ..., changes: _Optional[int] = ..., change: _Optional[_Union[MembersChange, _Mapping]] = ..., checkpoints: _Optional[_Union[_quorate_pb2.CheckpointMode, str]] = ..., upgrades_asked: _Optional[int] = ..., alarms: _Optional[_Iterable[_Union[Alarm, _Mapping]]] = ..., node_alarms: _Optional[_Iterable[_Union[NodeAlarm, _Mapping]]] = ..., paused: _Optional[bool] = ..., execution: _Optional[int] = ..., engine: _Optional[str] = ..., source: _Optional[_Union[GroupSource, _Mapping]] = ..., start_index: _Optional[int] = ..., phase: _Optional[_Union[GroupPhase, str]] = ..., expires_ms: _Optional[int] = ..., epoch: _Optional[int] = ..., created_ms: _Optional[int] = ..., placement: _Optional[_Union[GroupPlacement, _Mapping]] = ..., sharding: _Optional[_Union[_ranges_pb2.Sharding, _Mapping]] = ..., range: _Optional[_Union[RangeMembership, _Mapping]] = ...) -> None: ...
 
 class RangeMembership(_message.Message):
     __slots__ = ("sharded", "partitioning", "policy", "manual")
@@ -637,7 +637,7 @@ class RangeMembership(_message.Message):
     partitioning: _ranges_pb2.Partitioning
     policy: _ranges_pb2.ShardingPolicy
     manual: bool
-    def __init__(self, sharded: _Optional[int] = ..., partitioning: _Optional[_Union[_ranges_pb2.Partitioning, str]] = ..., policy: _Optional[_Union[_ranges_pb2.ShardingPolicy, _Mapping]] = ..., manual: bool = ...) -> None: ...
+    def __init__(self, sharded: _Optional[int] = ..., partitioning: _Optional[_Union[_ranges_pb2.Partitioning, str]] = ..., policy: _Optional[_Union[_ranges_pb2.ShardingPolicy, _Mapping]] = ..., manual: _Optional[bool] = ...) -> None: ...
 
 class GroupSource(_message.Message):
     __slots__ = ("cluster", "group", "name", "index", "term", "time_ms", "digest")
@@ -851,7 +851,7 @@ class ReplicaStatus(_message.Message):
     retained_events: RetainedEvents
     idempotency_keys: int
     idempotency_bytes: int
-    def __init__(self, group: _Optional[int] = ..., group_name: _Optional[str] = ..., replica: _Optional[int] = ..., node: _Optional[int] = ..., state: _Optional[_Union[ReplicaState, str]] = ..., state_reason: _Optional[str] = ..., role: _Optional[_Union[ReplicaRole, str]] = ..., term: _Optional[int] = ..., leader_node: _Optional[int] = ..., committed: _Optional[int] = ..., applied: _Optional[int] = ..., log_first: _Optional[int] = ..., log_last: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., snapshot_bytes: _Optional[int] = ..., digest: _Optional[bytes] = ..., leaders_seen: _Optional[_Iterable[_Union[LeaderSeen, _Mapping]]] = ..., members: _Optional[_Iterable[_Union[MemberStatus, _Mapping]]] = ..., change_waits_for: _Optional[str] = ..., asleep: bool = ..., timers_pending: _Optional[int] = ..., timer_next_ms: _Optional[int] = ..., trapped_timers: _Optional[_Iterable[_Union[TrappedTimer, _Mapping]]] = ..., log_bytes: _Optional[int] = ..., log_lines_dropped: _Optional[int] = ..., plugin_digest: _Optional[bytes] = ..., state_version: _Optional[int] = ..., upgrade_waits_for: _Optional[str] = ..., freeze_after_traps: _Optional[int] = ..., traps_in_a_row: _Optional[int] = ..., frozen_at: _Optional[int] = ..., sessions: _Optional[int] = ..., sessions_reply_bytes: _Optional[int] = ..., evidence: _Optional[_Iterable[str]] = ..., execution: _Optional[int] = ..., retained_events: _Optional[_Union[RetainedEvents, _Mapping]] = ..., idempotency_keys: _Optional[int] = ..., idempotency_bytes: _Optional[int] = ...) -> None: ...
+    def __init__(self, group: _Optional[int] = ..., group_name: _Optional[str] = ..., replica: _Optional[int] = ..., node: _Optional[int] = ..., state: _Optional[_Union[ReplicaState, str]] = ..., state_reason: _Optional[str] = ..., role: _Optional[_Union[ReplicaRole, str]] = ..., term: _Optional[int] = ..., leader_node: _Optional[int] = ..., committed: _Optional[int] = ..., applied: _Optional[int] = ..., log_first: _Optional[int] = ..., log_last: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., snapshot_bytes: _Optional[int] = ..., digest: _Optional[bytes] = ..., leaders_seen: _Optional[_Iterable[_Union[LeaderSeen, _Mapping]]] = ..., members: _Optional[_Iterable[_Union[MemberStatus, _Mapping]]] = ..., change_waits_for: _Optional[str] = ..., asleep: _Optional[bool] = ..., timers_pending: _Optional[int] = ..., timer_next_ms: _Optional[int] = ..., trapped_timers: _Optional[_Iterable[_Union[TrappedTimer, _Mapping]]] = ..., log_bytes: _Optional[int] = ..., log_lines_dropped: _Optional[int] = ..., plugin_digest: _Optional[bytes] = ..., state_version: _Optional[int] = ..., upgrade_waits_for: _Optional[str] = ..., freeze_after_traps: _Optional[int] = ..., traps_in_a_row: _Optional[int] = ..., frozen_at: _Optional[int] = ..., sessions: _Optional[int] = ..., sessions_reply_bytes: _Optional[int] = ..., evidence: _Optional[_Iterable[str]] = ..., execution: _Optional[int] = ..., retained_events: _Optional[_Union[RetainedEvents, _Mapping]] = ..., idempotency_keys: _Optional[int] = ..., idempotency_bytes: _Optional[int] = ...) -> None: ...
 
 class RetainedEvents(_message.Message):
     __slots__ = ("events", "bytes", "oldest_ms", "consumers", "pending_bytes")
@@ -893,7 +893,7 @@ class MemberStatus(_message.Message):
     lag: int
     awaits_snapshot: bool
     priority: int
-    def __init__(self, member: _Optional[_Union[Member, _Mapping]] = ..., alive: bool = ..., matched: _Optional[int] = ..., lag: _Optional[int] = ..., awaits_snapshot: bool = ..., priority: _Optional[int] = ...) -> None: ...
+    def __init__(self, member: _Optional[_Union[Member, _Mapping]] = ..., alive: _Optional[bool] = ..., matched: _Optional[int] = ..., lag: _Optional[int] = ..., awaits_snapshot: _Optional[bool] = ..., priority: _Optional[int] = ...) -> None: ...
 
 class LeaderSeen(_message.Message):
     __slots__ = ("term", "node")

@@ -26,7 +26,7 @@ class GetOutboxResponse(_message.Message):
     omitted_backlogs: int
     missing: _containers.RepeatedCompositeFieldContainer[MissingRange]
     resharding: bool
-    def __init__(self, ranges: _Optional[int] = ..., held_ranges: _Optional[int] = ..., backlogs: _Optional[_Iterable[_Union[MessageBacklog, _Mapping]]] = ..., omitted_backlogs: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[MissingRange, _Mapping]]] = ..., resharding: bool = ...) -> None: ...
+    def __init__(self, ranges: _Optional[int] = ..., held_ranges: _Optional[int] = ..., backlogs: _Optional[_Iterable[_Union[MessageBacklog, _Mapping]]] = ..., omitted_backlogs: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[MissingRange, _Mapping]]] = ..., resharding: _Optional[bool] = ...) -> None: ...
 
 class MessageBacklog(_message.Message):
     __slots__ = ("destination", "messages", "bytes", "age_ms", "obstacle")
@@ -88,7 +88,7 @@ class DropMessagesRequest(_message.Message):
     name: str
     destination: str
     accept_loss: bool
-    def __init__(self, name: _Optional[str] = ..., destination: _Optional[str] = ..., accept_loss: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., destination: _Optional[str] = ..., accept_loss: _Optional[bool] = ...) -> None: ...
 
 class DropMessagesResponse(_message.Message):
     __slots__ = ()

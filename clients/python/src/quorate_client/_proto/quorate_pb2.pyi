@@ -51,7 +51,7 @@ class Route(_message.Message):
     BEFORE_FIELD_NUMBER: _ClassVar[int]
     key: bytes
     before: bool
-    def __init__(self, key: _Optional[bytes] = ..., before: bool = ...) -> None: ...
+    def __init__(self, key: _Optional[bytes] = ..., before: _Optional[bool] = ...) -> None: ...
 
 class Position(_message.Message):
     __slots__ = ("index", "ordinal", "time_ms")

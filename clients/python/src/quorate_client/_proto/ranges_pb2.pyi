@@ -37,7 +37,7 @@ class ShardingPolicy(_message.Message):
     split_millicores: int
     split_after_ms: int
     merge_after_ms: int
-    def __init__(self, fixed: bool = ..., split_bytes: _Optional[int] = ..., split_millicores: _Optional[int] = ..., split_after_ms: _Optional[int] = ..., merge_after_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, fixed: _Optional[bool] = ..., split_bytes: _Optional[int] = ..., split_millicores: _Optional[int] = ..., split_after_ms: _Optional[int] = ..., merge_after_ms: _Optional[int] = ...) -> None: ...
 
 class ShardingOptions(_message.Message):
     __slots__ = ("partitioning", "split_at", "ranges", "policy")
@@ -89,7 +89,7 @@ class Range(_message.Message):
     manual: bool
     plugin: str
     waits_for: str
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., bounds: _Optional[_Union[Bounds, _Mapping]] = ..., generation: _Optional[int] = ..., leader_node: _Optional[int] = ..., leader_address: _Optional[str] = ..., nodes: _Optional[_Iterable[int]] = ..., size_bytes: _Optional[int] = ..., millicores: _Optional[int] = ..., manual: bool = ..., plugin: _Optional[str] = ..., waits_for: _Optional[str] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., bounds: _Optional[_Union[Bounds, _Mapping]] = ..., generation: _Optional[int] = ..., leader_node: _Optional[int] = ..., leader_address: _Optional[str] = ..., nodes: _Optional[_Iterable[int]] = ..., size_bytes: _Optional[int] = ..., millicores: _Optional[int] = ..., manual: _Optional[bool] = ..., plugin: _Optional[str] = ..., waits_for: _Optional[str] = ...) -> None: ...
 
 class Resharding(_message.Message):
     __slots__ = ("number", "source", "target", "merge", "border", "stopping", "started_ms", "moved_bytes", "waits_for")
@@ -111,7 +111,7 @@ class Resharding(_message.Message):
     started_ms: int
     moved_bytes: int
     waits_for: str
-    def __init__(self, number: _Optional[int] = ..., source: _Optional[str] = ..., target: _Optional[str] = ..., merge: bool = ..., border: _Optional[bytes] = ..., stopping: bool = ..., started_ms: _Optional[int] = ..., moved_bytes: _Optional[int] = ..., waits_for: _Optional[str] = ...) -> None: ...
+    def __init__(self, number: _Optional[int] = ..., source: _Optional[str] = ..., target: _Optional[str] = ..., merge: _Optional[bool] = ..., border: _Optional[bytes] = ..., stopping: _Optional[bool] = ..., started_ms: _Optional[int] = ..., moved_bytes: _Optional[int] = ..., waits_for: _Optional[str] = ...) -> None: ...
 
 class FinishedResharding(_message.Message):
     __slots__ = ("resharding", "ended_ms", "reason", "failure")
@@ -137,7 +137,7 @@ class ListRangesRequest(_message.Message):
     page_token: str
     statistics: bool
     route: _quorate_pb2.Route
-    def __init__(self, name: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., statistics: bool = ..., route: _Optional[_Union[_quorate_pb2.Route, _Mapping]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., statistics: _Optional[bool] = ..., route: _Optional[_Union[_quorate_pb2.Route, _Mapping]] = ...) -> None: ...
 
 class ListRangesResponse(_message.Message):
     __slots__ = ("sharding", "ranges", "reshardings", "next_page_token", "finished", "map_version")
@@ -215,7 +215,7 @@ class ReplaceRangeRequest(_message.Message):
     ACCEPT_LOSS_FIELD_NUMBER: _ClassVar[int]
     name: str
     accept_loss: bool
-    def __init__(self, name: _Optional[str] = ..., accept_loss: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., accept_loss: _Optional[bool] = ...) -> None: ...
 
 class ReplaceRangeResponse(_message.Message):
     __slots__ = ("name",)

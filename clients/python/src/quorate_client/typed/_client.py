@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Collection, Iterable, Mapping
-from typing import Any, ClassVar, Generic, TypedDict, TypeVar, Unpack
+from typing import Any, ClassVar, TypedDict, Unpack
 
 from .._blocking import Group
 from .._errors import QuorateError, invalid
@@ -12,10 +12,6 @@ from .._types import Consistency
 from ._canonical import canonical
 from ._messages import Decoder, Event, Method, Rejection, Snapshot
 from ._streams import AsyncLive, AsyncStream, AsyncWatch, Live, Stream, Watch
-
-E = TypeVar("E")
-G = TypeVar("G", Group, AsyncGroup)
-T = TypeVar("T")
 
 # The routing key that a node replaces with the name of the end user who sends it.
 _CALLER_KEY = b"\xffcaller"
@@ -65,7 +61,7 @@ class WatchOptions(TypedDict, total=False):
     timeout: float | None
 
 
-class _Base(Generic[G]):
+class _Base[G: (Group, AsyncGroup)]:
     _group_type: ClassVar[type]
     _events: ClassVar[Iterable[type[Event[Any]]]] = ()
     _rejections: ClassVar[Iterable[type[Rejection[Any]]]] = ()
@@ -85,7 +81,7 @@ class _Base(Generic[G]):
             expected, found = self._group_type.__name__, type(group).__name__
             raise invalid(f"{type(self).__name__} takes a group of type {expected}, not {found}")
 
-    def _command(self, method: Method[T], args: object, options: CommandOptions) -> tuple[bytes, bytes]:
+    def _command[T](self, method: Method[T], args: object, options: CommandOptions) -> tuple[bytes, bytes]:
         """Returns a request, and the other encoding with which its idempotency key may have been used."""
         request = method.encode(args)
         if options.get("idempotency_key") is None:
@@ -94,23 +90,23 @@ class _Base(Generic[G]):
             return canonical(request), method._encode(args, nulls=False)
         return request, canonical(request)
 
-    def _routed(self, method: Method[T], request: bytes) -> G:
+    def _routed[T](self, method: Method[T], request: bytes) -> G:
         if method.name in self._routed_by_caller:
             return self.group.for_key(_CALLER_KEY)
         if not self._routing_keys and not self._routed_by_caller:
             return self.group
         return self.group.for_key(self._declared_key(method, request) or "")
 
-    def _filter(self, method: Method[T], request: bytes) -> str | None:
+    def _filter[T](self, method: Method[T], request: bytes) -> str | None:
         return self._declared_key(method, request) if self._follows_by_key else None
 
-    def _declared_key(self, method: Method[T], request: bytes) -> str | None:
+    def _declared_key[T](self, method: Method[T], request: bytes) -> str | None:
         argument = self._routing_keys.get(method.name)
         key = None if argument is None else json.loads(request)["args"].get(argument)
         return key if isinstance(key, str) else None
 
 
-class Client(_Base[Group], Generic[E]):
+class Client[E](_Base[Group]):
     """A blocking client over the untyped handle `group`. Its methods raise what the handle's methods raise.
 
     A rejection is a `Rejection`, and a result of the wrong type is a `DecodeError`.
@@ -122,7 +118,7 @@ class Client(_Base[Group], Generic[E]):
         """Starts a watch like `Group.watch`, and decodes its events."""
         return Watch(AsyncWatch[E](self.group.watch(topics, **options)._inner, self._decoder))
 
-    def _submit(self, method: Method[T], args: object, options: CommandOptions) -> T:
+    def _submit[T](self, method: Method[T], args: object, options: CommandOptions) -> T:
         request, other = self._command(method, args, options)
         group = self._routed(method, request)
         with self._decoder.rejections():
@@ -133,25 +129,25 @@ class Client(_Base[Group], Generic[E]):
                     raise
             return method.decode(group.submit(other, **options).payload)
 
-    def _query(self, method: Method[T], args: object, options: QueryOptions) -> T:
+    def _query[T](self, method: Method[T], args: object, options: QueryOptions) -> T:
         request = method.encode(args)
         with self._decoder.rejections():
             return method.decode(self._routed(method, request).query(request, **options).payload)
 
-    def _follow(self, method: Method[T], args: object, options: FollowOptions) -> Stream[Snapshot[T] | E]:
+    def _follow[T](self, method: Method[T], args: object, options: FollowOptions) -> Stream[Snapshot[T] | E]:
         request = method.encode(args)
         key = self._filter(method, request)
         with self._decoder.rejections():
             follower = self._routed(method, request).follow(request, key=key, **options)
         return Stream(AsyncStream(follower._inner, self._decoder, method))
 
-    def _live(self, method: Method[T], args: object, options: LiveOptions) -> Live[T]:
+    def _live[T](self, method: Method[T], args: object, options: LiveOptions) -> Live[T]:
         request = method.encode(args)
         answers = self._routed(method, request).live(request, **options)
         return Live(AsyncLive[T](answers._inner, self._decoder, method))
 
 
-class AsyncClient(_Base[AsyncGroup], Generic[E]):
+class AsyncClient[E](_Base[AsyncGroup]):
     """The asyncio form of `Client`."""
 
     _group_type = AsyncGroup
@@ -160,7 +156,7 @@ class AsyncClient(_Base[AsyncGroup], Generic[E]):
         """Starts a watch like `AsyncGroup.watch`, and decodes its events."""
         return AsyncWatch(await self.group.watch(topics, **options), self._decoder)
 
-    async def _submit(self, method: Method[T], args: object, options: CommandOptions) -> T:
+    async def _submit[T](self, method: Method[T], args: object, options: CommandOptions) -> T:
         request, other = self._command(method, args, options)
         group = self._routed(method, request)
         with self._decoder.rejections():
@@ -171,12 +167,12 @@ class AsyncClient(_Base[AsyncGroup], Generic[E]):
                     raise
             return method.decode((await group.submit(other, **options)).payload)
 
-    async def _query(self, method: Method[T], args: object, options: QueryOptions) -> T:
+    async def _query[T](self, method: Method[T], args: object, options: QueryOptions) -> T:
         request = method.encode(args)
         with self._decoder.rejections():
             return method.decode((await self._routed(method, request).query(request, **options)).payload)
 
-    async def _follow(
+    async def _follow[T](
         self, method: Method[T], args: object, options: FollowOptions
     ) -> AsyncStream[Snapshot[T] | E]:
         request = method.encode(args)
@@ -185,6 +181,6 @@ class AsyncClient(_Base[AsyncGroup], Generic[E]):
             follower = await self._routed(method, request).follow(request, key=key, **options)
         return AsyncStream(follower, self._decoder, method)
 
-    async def _live(self, method: Method[T], args: object, options: LiveOptions) -> AsyncLive[T]:
+    async def _live[T](self, method: Method[T], args: object, options: LiveOptions) -> AsyncLive[T]:
         request = method.encode(args)
         return AsyncLive(await self._routed(method, request).live(request, **options), self._decoder, method)

@@ -9,11 +9,9 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from decimal import Decimal
 from types import NoneType, UnionType
-from typing import Annotated, Any, Literal, NamedTuple, TypeVar, Union, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin, get_type_hints
 
 from ._record import ABSENT, is_absent
-
-T = TypeVar("T")
 
 Int64 = Annotated[int, "int64"]
 """A signed 64-bit integer. A plain `int` is limited to 53 bits."""
@@ -24,13 +22,13 @@ INTEGER_MAX = 2**53 - 1
 DECIMAL_CHARACTERS_MAX = 100
 
 
-def _require(condition: object, value: T) -> T:
+def _require[T](condition: object, value: T) -> T:
     if not condition:
         raise ValueError
     return value
 
 
-def _of(kind: type[T], value: Any) -> T:
+def _of[T](kind: type[T], value: Any) -> T:
     checked: T = _require(isinstance(value, kind) and isinstance(value, bool) == (kind is bool), value)
     return checked
 
@@ -160,7 +158,7 @@ def _convert(convert: Callable[[Any, object, str], Any], hint: Any, value: objec
     scalar = _SCALARS[str if origin is Literal else hint or NoneType]
     try:
         return scalar.decode(value) if convert is decode else scalar.encode(value)
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         raise _mismatch(path, scalar.expected) from None
 
 

@@ -4,13 +4,11 @@ import json
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from typing import Any, ClassVar, Generic, TypeVar, cast, get_args
+from typing import Any, ClassVar, cast, get_args
 
 from .. import _types
 from .._errors import Rejected, invalid
 from . import _codec
-
-T = TypeVar("T")
 
 
 @dataclass(eq=False)
@@ -24,7 +22,7 @@ class DecodeError(Exception):
         return f"{self.message}\n  remedy: generate the client again for the plugin that the group runs"
 
 
-class Rejection(Rejected, Generic[T]):
+class Rejection[T](Rejected):
     """A typed plugin refused the request. The generated client has a subclass for each of its codes.
 
     Other codes, such as `INVALID_ARGUMENTS`, raise this class itself, with `data` as plain JSON. So does
@@ -40,7 +38,7 @@ class Rejection(Rejected, Generic[T]):
 
 
 @dataclass(frozen=True)
-class Event(Generic[T]):
+class Event[T]:
     """A decoded event. The generated client has a subclass for each topic."""
 
     topic: ClassVar[str]
@@ -53,7 +51,7 @@ class Event(Generic[T]):
 
 
 @dataclass(frozen=True)
-class Snapshot(Generic[T]):
+class Snapshot[T]:
     """The result of a followed or live query as of log index `index`. It replaces all earlier items."""
 
     value: T
@@ -61,7 +59,7 @@ class Snapshot(Generic[T]):
 
 
 @dataclass(frozen=True)
-class Method(Generic[T]):
+class Method[T]:
     """A command or query, with the type hints of its arguments and its result."""
 
     name: str

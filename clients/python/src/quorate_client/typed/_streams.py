@@ -1,7 +1,7 @@
 """The iterators that a generated client's `watch`, `follow_*` and `live_*` methods return."""
 
 import asyncio
-from typing import Any, TypeVar
+from typing import Any
 
 from .. import _watch
 from .._blocking import _Items
@@ -9,10 +9,8 @@ from .._errors import Rejected, Trapped
 from .._types import Gap, Progress
 from ._messages import Decoder, Method, Snapshot
 
-T = TypeVar("T")
 
-
-class AsyncStream(_watch.AsyncReader[T]):
+class AsyncStream[T](_watch.AsyncReader[T]):
     """An asynchronous iterator over decoded items, for one reader. It skips events of unknown topics."""
 
     def __init__(
@@ -43,7 +41,7 @@ class AsyncStream(_watch.AsyncReader[T]):
         await self._inner.close()
 
 
-class AsyncWatch(AsyncStream[T | Gap | Progress]):
+class AsyncWatch[T](AsyncStream[T | Gap | Progress]):
     """A group's decoded events, in order."""
 
     _inner: _watch.AsyncWatch
@@ -59,19 +57,19 @@ class AsyncWatch(AsyncStream[T | Gap | Progress]):
         return self._inner.retained
 
 
-class AsyncLive(AsyncStream[Snapshot[T] | Rejected | Trapped]):
+class AsyncLive[T](AsyncStream[Snapshot[T] | Rejected | Trapped]):
     """A query's decoded answers. A rejection or a trap is an item, and the iteration continues."""
 
 
-class Stream(_Items[T]):
+class Stream[T](_Items[T]):
     """The blocking form of `AsyncStream`."""
 
 
-class Live(Stream[Snapshot[T] | Rejected | Trapped]):
+class Live[T](Stream[Snapshot[T] | Rejected | Trapped]):
     """The blocking form of `AsyncLive`."""
 
 
-class Watch(Stream[T | Gap | Progress]):
+class Watch[T](Stream[T | Gap | Progress]):
     """The blocking form of `AsyncWatch`."""
 
     _inner: AsyncWatch[T]
