@@ -29,7 +29,7 @@ pub(crate) fn directory() -> Result<PathBuf> {
     if let Some(set) = env::var_os(DIRECTORY_VARIABLE) {
         return Ok(set.into());
     }
-    require("Java", Command::new("java").arg("-version"), (17, 0))?;
+    require("Java", Command::new("java").arg("-version"), (25, 0))?;
     let directory = paths::cache()?.join(format!("keycloak-{VERSION}"));
     if !directory.exists() {
         install(&directory)?;
@@ -50,7 +50,7 @@ pub(crate) fn provide_or_skip(command: &mut Command) -> Result<()> {
 }
 
 fn install(directory: &Path) -> Result<()> {
-    require("Maven", Command::new("mvn").args(["--batch-mode", "--version"]), (3, 8))?;
+    require("Maven", Command::new("mvn").args(["--batch-mode", "--version"]), (3, 10))?;
     let cache = paths::cache()?;
     fs::create_dir_all(&cache).with_context(|| format!("cannot create {}", cache.display()))?;
     let work = tempfile::tempdir_in(&cache).context("cannot create a temporary directory")?;

@@ -17,7 +17,7 @@
     <!-- RheaKV requires the same version of JRaft. -->
     <rheakv.version>1.3.15</rheakv.version>
     <folder>${java.io.tmpdir}/quorate-peers</folder>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <dependencyManagement>

@@ -10,11 +10,11 @@
   <description>The Java client of Quorate</description>
   <properties>
     <module.name>io.quorate.client</module.name>
-    <grpc.version>1.85.1</grpc.version>
+    <grpc.version>1.86.0</grpc.version>
     <!-- The version that grpc-protobuf depends on. -->
     <protobuf.version>3.25.9</protobuf.version>
     <!-- The version that grpc-core depends on. -->
-    <gson.version>2.14.0</gson.version>
+    <gson.version>2.15.0</gson.version>
     <quorate.protos>${project.basedir}/../../../proto/proto</quorate.protos>
   </properties>
   <dependencies>
@@ -50,9 +50,9 @@
       <plugin>
         <groupId>io.github.ascopes</groupId>
         <artifactId>protobuf-maven-plugin</artifactId>
-        <version>3.10.3</version>
+        <version>5.1.14</version>
         <configuration>
-          <protocVersion>${protobuf.version}</protocVersion>
+          <protoc>${protobuf.version}</protoc>
           <sourceDirectories>
             <directory>${quorate.protos}</directory>
           </sourceDirectories>
@@ -61,13 +61,13 @@
           </includes>
           <ignoreProjectDependencies>true</ignoreProjectDependencies>
           <embedSourcesInClassOutputs>false</embedSourcesInClassOutputs>
-          <binaryMavenPlugins>
-            <binaryMavenPlugin>
+          <plugins>
+            <plugin kind="binary-maven">
               <groupId>io.grpc</groupId>
               <artifactId>protoc-gen-grpc-java</artifactId>
               <version>${grpc.version}</version>
-            </binaryMavenPlugin>
-          </binaryMavenPlugins>
+            </plugin>
+          </plugins>
         </configuration>
         <executions>
           <execution>

@@ -23,8 +23,8 @@ pub(super) const LANGUAGE: Language =
 const NO_OPTIMIZING_JIT: &str = "-XX:TieredStopAtLevel=1";
 
 fn check_toolchain() -> Result<()> {
-    require("JDK", Command::new("javac").arg("-version"), (17, 0))?;
-    require("Maven", Command::new("mvn").args(["--batch-mode", "--version"]), (3, 8))
+    require("JDK", Command::new("javac").arg("-version"), (25, 0))?;
+    require("Maven", Command::new("mvn").args(["--batch-mode", "--version"]), (3, 10))
 }
 
 /// Checks formatting and style, and then installs the library, which runs the compiler's lints and doclint.

@@ -11,7 +11,7 @@ use std::{fs, process::Command};
 /// The JDK packages that Netty and RocksDB access by reflection. Without `--add-opens`, they fall back to
 /// slower paths.
 const OPENED_PACKAGES: [&str; 5] = ["java.lang", "java.nio", "java.util", "sun.nio.ch", "jdk.internal.misc"];
-const REMEDY: &str = "install Maven and a JDK 17 or newer, such as Debian's maven and default-jdk-headless";
+const REMEDY: &str = "install Maven 3.10 and JDK 25, or newer ones";
 
 /// A peer system that is written in Java.
 #[derive(Clone, Copy)]
