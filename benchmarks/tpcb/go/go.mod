@@ -1,6 +1,6 @@
 module example/tpcb
 
-go 1.24
+go 1.27
 
 require quorate v0.0.0
 

@@ -70,7 +70,7 @@ pub enum BuildError {
     /// Go's standard library lacks the declaration that the build replaces with the host's random numbers.
     #[error(
         "the Go in {} is not supported: its package {package} cannot be connected to the host's random \
-         numbers; put Go 1.26 first on the PATH, or use a newer release of quorate",
+         numbers; put Go 1.27 first on the PATH, or use a newer release of quorate",
         root.display()
     )]
     UnsupportedGo { root: PathBuf, package: &'static str },

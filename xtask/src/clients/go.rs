@@ -33,7 +33,7 @@ pub(super) const LANGUAGE: Language = Language {
 };
 
 /// The minimum Go version, which equals the `go` directive of the module.
-const VERSION_MIN: (u32, u32) = (1, 26);
+const VERSION_MIN: (u32, u32) = (1, 27);
 /// The package of the generated code.
 const GENERATED_PACKAGE: &str = "quoratev1";
 /// The directory of `probe`, the test plugin of the typed SDK, which also contains the SDK's tests.

@@ -1,7 +1,7 @@
 // The `example/` prefix avoids conflicts with standard packages, such as `time`.
 module example/NAME
 
-go 1.24
+go 1.27
 
 require quorate v0.0.0
 

@@ -1,6 +1,6 @@
 module relay
 
-go 1.24
+go 1.27
 
 require quorate v0.0.0
 
