@@ -3,15 +3,8 @@
 
 import { createServer } from "node:http2";
 import { createServer as createTcpServer, type Socket } from "node:net";
+import * as restate from "@restatedev/restate-sdk";
 import type { ObjectContext, ObjectSharedContext } from "@restatedev/restate-sdk";
-
-// The SDK needs this function as soon as it loads, and Node.js 20 lacks it.
-(Promise as { withResolvers?: () => object }).withResolvers ??= (): object => {
-  let resolve: unknown, reject: unknown;
-  const promise = new Promise((...resolvers) => ([resolve, reject] = resolvers));
-  return { promise, resolve, reject };
-};
-const restate = await import("@restatedev/restate-sdk");
 
 async function get(ctx: ObjectSharedContext): Promise<number> {
   return (await ctx.get<number>("total")) ?? 0;

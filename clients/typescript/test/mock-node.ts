@@ -67,7 +67,9 @@ export class MockNode {
         response.setHeader("quorate-outcome", "reply").end(request.url?.endsWith("OpenSession") ? session : "http");
       });
     });
-    const http2 = createHttp2Server().on("stream", (stream, headers) => node.#serve(stream, headers.authorization));
+    const http2 = createHttp2Server().on("stream", (stream, headers) =>
+      node.#serve(stream as ServerHttp2Stream, headers.authorization),
+    );
     const server = createServer((socket) => {
       node.sockets.add(socket.on("error", () => undefined));
       socket.once("readable", () => {

@@ -65,7 +65,7 @@ export function Plot(props: PlotProps): VNode {
   const latest = useRef(props);
   latest.current = props;
   const container = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot>();
+  const plot = useRef<uPlot>(undefined);
   const [hovered, setHovered] = useState<number | null>();
   useEffect(() => {
     const element = container.current;

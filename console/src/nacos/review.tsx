@@ -28,7 +28,7 @@ export function ReviewedAction<T, Choice = undefined>({
   run,
   ...action
 }: Props<T, Choice>): VNode {
-  const shown = useRef<T>();
+  const shown = useRef<T>(undefined);
   const submit = (values: Values): Promise<unknown> =>
     shown.current ? run(shown.current, values) : Promise.reject(new Error(t("There is no preview to confirm yet.")));
   return (

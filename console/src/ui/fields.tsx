@@ -71,7 +71,12 @@ export function Select({ label, hint, name, options, value, defaultValue, onChan
   );
 }
 
-export function Checkbox({ label, ...input }: { label: string } & JSX.IntrinsicElements["input"]): VNode {
+type CheckboxAttributes = Pick<
+  JSX.IntrinsicElements["input"],
+  "checked" | "disabled" | "name" | "onChange" | "onClick" | "onInput" | "value"
+>;
+
+export function Checkbox({ label, ...input }: { label: string } & CheckboxAttributes): VNode {
   return (
     <label class="checkbox">
       <input type="checkbox" {...input} />

@@ -41,8 +41,7 @@ const TEST_TOOLS: [&str; 6] =
     ["esbuild", "oidc-client-ts", "oidc-provider", "playwright-core", "react", "react-dom"];
 
 pub(crate) fn check_toolchain() -> Result<()> {
-    // ESLint needs a later version than the library does.
-    require("Node.js", Command::new("node").arg("--version"), (20, 19))?;
+    require("Node.js", Command::new("node").arg("--version"), (26, 0))?;
     require("npm", Command::new("npm").arg("--version"), (10, 0))
 }
 

@@ -22,7 +22,8 @@ function certificates(ca: string | Uint8Array): string {
 export function createHttp({ ca, useProxy, batch }: HttpSettings): Http {
   const pem = ca === undefined ? undefined : certificates(ca);
   const connect = { timeout: CONNECT_TIMEOUT_MS, ...(pem !== undefined && { ca: pem }) };
-  const settings = { connect, requestTls: connect, headersTimeout: 0, bodyTimeout: 0 };
+  // With HTTP/2, closing a WebSocket's connection would end the requests that share it.
+  const settings = { connect, requestTls: connect, allowH2: false, headersTimeout: 0, bodyTimeout: 0 };
   const agent = useProxy ? new EnvHttpProxyAgent(settings) : new Agent(settings);
   // Streams would bypass the proxy.
   const batches = batch && !useProxy ? new BatchTransport(pem) : undefined;
@@ -32,11 +33,11 @@ export function createHttp({ ca, useProxy, batch }: HttpSettings): Http {
     plainWatchesMax: Infinity,
     async fetch(url, request, onSend) {
       const dispatcher = agent.compose((dispatch) => (options, handler) => {
-        // undici calls `onConnect` just before it writes a request, on new and reused connections alike.
-        const onConnect = handler.onConnect?.bind(handler);
-        handler.onConnect = (abort) => {
+        // undici calls `onRequestStart` just before it writes a request, on new and reused connections alike.
+        const onRequestStart = handler.onRequestStart?.bind(handler);
+        handler.onRequestStart = (controller, context) => {
           onSend();
-          onConnect?.(abort);
+          onRequestStart?.(controller, context);
         };
         return dispatch(options, handler);
       });
@@ -46,10 +47,10 @@ export function createHttp({ ca, useProxy, batch }: HttpSettings): Http {
       // undici waits without limit for the node to confirm a close, which would keep the process alive.
       let connection: { destroy(): void } | undefined;
       const dispatcher = agent.compose((dispatch) => (options, handler) => {
-        const onUpgrade = handler.onUpgrade?.bind(handler);
-        handler.onUpgrade = (status, headers, upgraded) => {
+        const onRequestUpgrade = handler.onRequestUpgrade?.bind(handler);
+        handler.onRequestUpgrade = (controller, status, headers, upgraded) => {
           connection = upgraded;
-          onUpgrade?.(status, headers, upgraded);
+          onRequestUpgrade?.(controller, status, headers, upgraded);
         };
         return dispatch(options, handler);
       });

@@ -17,7 +17,7 @@ function lineEnd(text: string): string {
 }
 
 /** Mounts CodeMirror in a shadow root, where it uses constructed style sheets, which the CSP allows. */
-function useView(configure: () => EditorStateConfig, inputs: unknown[]): RefObject<HTMLDivElement> {
+function useView(configure: () => EditorStateConfig, inputs: unknown[]): RefObject<HTMLDivElement | null> {
   const host = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => {
     const root = host.current?.shadowRoot ?? host.current?.attachShadow({ mode: "open" });
