@@ -73,7 +73,7 @@ export function Select({ label, hint, name, options, value, defaultValue, onChan
 
 type CheckboxAttributes = Pick<
   JSX.IntrinsicElements["input"],
-  "checked" | "disabled" | "name" | "onChange" | "onClick" | "onInput" | "value"
+  "checked" | "defaultChecked" | "disabled" | "name" | "onChange" | "onClick" | "onInput" | "value"
 >;
 
 export function Checkbox({ label, ...input }: { label: string } & CheckboxAttributes): VNode {
