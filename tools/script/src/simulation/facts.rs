@@ -121,12 +121,12 @@ pub(super) struct Facts {
 }
 
 impl Facts {
-    /// Learns what has happened since the last update.
+    /// Learns what has happened since the last update. Returns whether any row has changed.
     pub(super) fn update(
         &mut self,
         simulation: &Simulation,
         scenario: &mut Scenario<'_>,
-    ) -> Result<(), ReplicaFault> {
+    ) -> Result<bool, ReplicaFault> {
         let time_ms = scenario.groups.time_ms();
         scenario.calls[self.calls_seen..].iter().for_each(|call| self.learn_call(simulation, call));
         scenario.collect_events();
@@ -137,8 +137,9 @@ impl Facts {
             self.learn(fact);
         }
         (self.calls_seen, self.events_seen) = (scenario.calls.len(), scenario.events.len());
-        scenario.changed_rows(&mut self.stores)?.iter().for_each(|change| self.learn_row(change, time_ms));
-        Ok(())
+        let changes = scenario.changed_rows(&mut self.stores)?;
+        changes.iter().for_each(|change| self.learn_row(change, time_ms));
+        Ok(!changes.is_empty())
     }
 
     fn learn_call(&mut self, simulation: &Simulation, call: &SuccessfulCall) {

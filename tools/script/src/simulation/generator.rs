@@ -3,7 +3,11 @@
 use super::{
     Choose, Simulation, SimulationError, calls::Clients, config::Fault, facts::Fact, moments, run::Run,
 };
-use crate::{Message, scenario::description_of, script::Fate};
+use crate::{
+    Message,
+    scenario::{OK, description_of},
+    script::Fate,
+};
 use quorate_replica::Random;
 use quorate_types::{MachineKind, ROUTING_KEY_BYTES_MAX};
 use serde_json::{Value, json};
@@ -19,6 +23,9 @@ const IDLE_MS: [u64; 4] = [100, 1_000, 60_000, 3_600_000];
 const RACE_RARITY: u64 = 6;
 /// The longest time by which a call precedes the moment that it is aimed at, as a last-minute bid does.
 const LEAD_MS_MAX: i128 = 60_000;
+/// The most calls that are repeated together, and the most times.
+const CYCLE_CALLS_MAX: usize = 3;
+const CYCLE_ROUNDS_MAX: usize = 10;
 
 #[derive(Clone, Copy)]
 enum Choice {
@@ -27,6 +34,8 @@ enum Choice {
     Follow,
     /// Waits for a moment at which the state may change, and makes calls about it.
     Aim,
+    /// Repeats the latest calls, which exhausts retries and fills lists.
+    Repeat,
     Complete,
     /// Lets the callbacks run.
     Tick,
@@ -37,10 +46,11 @@ enum Choice {
     Fault(Fault),
 }
 
-const WEIGHTS: [(Choice, u64); 15] = [
+const WEIGHTS: [(Choice, u64); 16] = [
     (Choice::Call, 40),
     (Choice::Follow, 40),
     (Choice::Aim, 24),
+    (Choice::Repeat, 4),
     (Choice::Complete, 100),
     (Choice::Tick, 30),
     (Choice::Wait, 10),
@@ -78,7 +88,7 @@ impl Simulation {
         let mut random = Random::new(seed);
         let choices = WEIGHTS.map(|(choice, weight)| {
             let factor = match choice {
-                Choice::Aim | Choice::Fault(_) if random.one_in(4) => 0,
+                Choice::Aim | Choice::Repeat | Choice::Fault(_) if random.one_in(4) => 0,
                 Choice::Fault(fault) => self.config.faults.get(&fault).copied().unwrap_or(1),
                 _ => 1,
             };
@@ -136,6 +146,7 @@ impl Generator<'_> {
                 self.calls(fact)?
             }
             Choice::Aim => self.aim()?,
+            Choice::Repeat => self.repeat().map(|()| None)?,
             Choice::Complete => self.message(Fate::Complete)?,
             Choice::Tick => next_timer_ms.filter(|wait_ms| *wait_ms <= delay_ms).map(|_| {
                 // A single delay stops between the dispatch of a call and its execution.
@@ -209,6 +220,41 @@ impl Generator<'_> {
             self.run.step(json!({"run-ms": wait_ms}))?;
         }
         self.calls(Some(fact))
+    }
+
+    /// Repeats the latest successful calls, for as long as they succeed and change rows. A reference to a result means the
+    /// latest of that name, so it follows the repetitions.
+    fn repeat(&mut self) -> Result<(), SimulationError> {
+        let Simulation { config, .. } = self.simulation;
+        let cycle = self.run.latest_successful_calls(1 + self.random.below_usize(CYCLE_CALLS_MAX));
+        let waits = self.random.one_in(2);
+        for _ in 0..CYCLE_ROUNDS_MAX {
+            if let Some(wait_ms) = self.run.scenario.groups.next_timer_ms().filter(|_| waits) {
+                let wait_ms = wait_ms.saturating_add(3 * self.run.scenario.timer_delay_ms());
+                self.run.step(json!({"run-ms": wait_ms.min(config.settle_ms())}))?;
+            }
+            self.clients.facts.update(self.simulation, &mut self.run.scenario)?;
+            for step in &cycle {
+                if self.clients.calls == config.calls() || self.run.violation.is_some() {
+                    return Ok(());
+                }
+                self.clients.calls += 1;
+                self.run.step(step.clone())?;
+                if self
+                    .run
+                    .observations
+                    .last()
+                    .and_then(|calls| calls.first())
+                    .is_none_or(|call| call.outcome != OK)
+                {
+                    return Ok(());
+                }
+            }
+            if !self.clients.facts.update(self.simulation, &mut self.run.scenario)? {
+                break;
+            }
+        }
+        Ok(())
     }
 
     fn unknown(&mut self) -> Result<Option<Value>, SimulationError> {

@@ -1,12 +1,12 @@
 //! Runs a list of steps until one fails, and records what each did.
 
 use super::{Simulation, SimulationError, is_upgrade};
-use crate::scenario::{Observation, Scenario, StepError};
+use crate::scenario::{OK, Observation, Scenario, StepError};
 use crate::script::{ParsedStep, StepTable};
 use crate::{Violation, runner::run_step};
 use serde::Deserialize;
 use serde_json::Value;
-use std::mem;
+use std::{mem, slice};
 
 pub(super) struct Run<'a> {
     simulation: &'a Simulation,
@@ -86,6 +86,26 @@ impl<'a> Run<'a> {
     /// Returns the steps after the setup.
     pub(super) fn generated_steps(&self) -> &[Value] {
         self.steps.get(self.simulation.config.setup.len()..).unwrap_or_default()
+    }
+
+    /// Returns up to `count` generated calls in their order, each as a step of its own.
+    pub(super) fn latest_successful_calls(&self, count: usize) -> Vec<Value> {
+        let steps = self.steps.iter().zip(&self.observations).skip(self.simulation.config.setup.len());
+        let calls = steps.filter_map(|(step, observations)| {
+            let call = step.get("call")?;
+            let calls = call.as_array().map_or(slice::from_ref(call), Vec::as_slice);
+            let successful =
+                calls.iter().zip(observations).filter(|(_, observation)| observation.outcome == OK);
+            Some(successful.map(move |(call, _)| (step, call)))
+        });
+        let alone = |(step, call): (&Value, &Value)| {
+            let mut step = step.clone();
+            step["call"] = call.clone();
+            step
+        };
+        let mut latest = Vec::from_iter(calls.flatten().rev().take(count).map(alone));
+        latest.reverse();
+        latest
     }
 
     /// Whether the run failed while a group had its previous version, and also fails if no group is upgraded.

@@ -68,21 +68,26 @@ impl Shrinker<'_> {
         self.try_steps(&[&self.steps[..start], replacement, rest].concat())
     }
 
-    /// Removes steps. If the failure needs their time to pass, the next wait takes it over.
+    /// Removes steps. If the failure needs their time to pass, the next or the previous wait takes it over.
     fn try_remove(&mut self, start: usize, end: usize) -> Result<(), SimulationError> {
         let removed_ms: u64 = self.durations_ms.get(start..end).unwrap_or_default().iter().sum();
         if self.try_replace(start, end - start, &[])? || removed_ms == 0 {
             return Ok(());
         }
-        let mut rest = self.steps.get(end..).unwrap_or_default().to_vec();
-        let wait = rest
-            .iter_mut()
-            .filter_map(Value::as_object_mut)
-            .flatten()
-            .find(|(key, _)| WAITS.contains(&key.as_str()));
-        if let Some((_, wait_ms)) = wait {
-            *wait_ms = wait_ms.as_u64().unwrap_or_default().saturating_add(removed_ms).into();
-            self.try_replace(start, self.steps.len(), &rest)?;
+        let mut steps = self.steps.clone();
+        steps.drain(start.min(steps.len())..end.min(steps.len()));
+        let is_wait = |index: &usize| WAITS.iter().any(|key| steps[*index].get(key).is_some());
+        let waits = [(start..steps.len()).find(is_wait), (0..start.min(steps.len())).rfind(is_wait)];
+        for index in waits.into_iter().flatten() {
+            let mut longer = steps.clone();
+            for key in WAITS {
+                if let Some(wait_ms) = longer[index].get_mut(key) {
+                    *wait_ms = wait_ms.as_u64().unwrap_or_default().saturating_add(removed_ms).into();
+                }
+            }
+            if self.try_steps(&longer)? {
+                break;
+            }
         }
         Ok(())
     }

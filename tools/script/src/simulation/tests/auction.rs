@@ -31,6 +31,8 @@ pub(super) enum Auction {
     ShipsUnpaid,
     /// Mishandles the last of six steps, each of which needs the one before.
     RefundsWrongly,
+    /// Opens the eighth equal lot in a row wrongly, unless its price is small.
+    MiscountsCopies,
 }
 
 fn description() -> Value {
@@ -81,11 +83,14 @@ impl Auction {
         // It changes whenever shrinking removes an earlier step.
         let lot = format!("{}.{}", at.index, at.ordinal);
         let (price, length) = (args["price"].as_u64().unwrap(), args["length"].as_u64().unwrap());
+        let (copy, earlier) = (args.to_string(), store.get(b"copies").unwrap().unwrap_or_default());
+        let copies = if earlier.starts_with(copy.as_bytes()) { earlier.len() / copy.len() + 1 } else { 1 };
+        store.put("copies".into(), copy.repeat(copies).into()).unwrap();
         let row = json!({
             "state": "open",
             "price": price,
             "endsAt": at.time_ms + 1_013 * length,
-            "broken": self == Self::Rounds && price % 20 == 13,
+            "broken": self == Self::Rounds && price % 20 == 13 || self == Self::MiscountsCopies && copies == 8 && price > 100,
         });
         store.put(row_key(&lot), row.to_string().into()).unwrap();
         let request = json!({"method": "remind", "args": {"lot": lot}}).to_string();

@@ -33,9 +33,9 @@ fn find(flaw: Auction, steps_max: usize) -> Counterexample {
 }
 
 /// Returns the arguments of all calls of `note`.
-fn notes(config: &str) -> Vec<Value> {
+fn notes(config: &str, seeds: u64) -> Vec<Value> {
     let simulation = simulation(Auction::Correct, &format!("{config}\n{ONLY_NOTES}"));
-    let runs = (1..=SEEDS).map(|seed| simulation.run_seed(seed).unwrap());
+    let runs = (1..=seeds).map(|seed| simulation.run_seed(seed).unwrap());
     runs.flat_map(|run| run.scenario.calls).map(|call| call.record["args"].clone()).collect()
 }
 
@@ -80,6 +80,11 @@ fn flaw_behind_five_checks_is_found() {
 }
 
 #[test]
+fn flaw_that_needs_the_same_call_many_times_is_found() {
+    find(Auction::MiscountsCopies, 9);
+}
+
+#[test]
 fn most_calls_succeed_and_each_check_still_rejects_some() {
     let Report { failure, calls, outcomes, .. } = search(Auction::Correct);
     assert_eq!(failure, None);
@@ -90,7 +95,7 @@ fn most_calls_succeed_and_each_check_still_rejects_some() {
 
 #[test]
 fn numbers_cover_their_declared_ranges() {
-    let notes = notes("");
+    let notes = notes("", SEEDS);
     let bounded = integers(&notes, "bounded");
     assert_eq!(ends(&bounded), (-7, 3_000_000_000));
     assert!([-6, 0, 2_999_999_999].iter().all(|number| bounded.contains(number)));
@@ -111,7 +116,7 @@ fn numbers_cover_their_declared_ranges() {
 
 #[test]
 fn numbers_without_bounds_leave_room_for_sums() {
-    let notes = notes("");
+    let notes = notes("", SEEDS);
     for (field, reached, limit) in [("unbounded", 40, 53), ("int64", 54, 63), ("uint64", 54, 64)] {
         let (min, max) = ends(&integers(&notes, field));
         assert!(max > 1 << reached && 100 * max.max(-min) < 1 << limit, "{field}: {min} to {max}");
@@ -120,7 +125,7 @@ fn numbers_without_bounds_leave_room_for_sums() {
 
 #[test]
 fn extremes_are_the_limits_of_the_types() {
-    let notes = notes("extremes = true");
+    let notes = notes("extremes = true", SEEDS);
     assert_eq!(ends(&integers(&notes, "unbounded")), (1 - (1 << 53), (1 << 53) - 1));
     assert_eq!(ends(&integers(&notes, "int64")), (i64::MIN.into(), i64::MAX.into()));
     assert_eq!(ends(&integers(&notes, "uint64")), (0, u64::MAX.into()));
@@ -130,7 +135,8 @@ fn extremes_are_the_limits_of_the_types() {
 
 #[test]
 fn texts_and_lists_reach_their_lengths_and_texts_still_collide() {
-    let notes = notes("");
+    // Most texts are taken from earlier calls, so a particular unusual one occurs about once in 20 seeds.
+    let notes = notes("", 4 * SEEDS);
     let texts = Vec::from_iter(notes.iter().map(|args| args["text"].as_str().unwrap()));
     assert_eq!(ends(&texts.iter().map(|text| text.chars().count()).collect()), (0, 50));
     assert!(texts.iter().any(|text| !text.is_ascii()) && texts.contains(&"A"));
