@@ -2,7 +2,7 @@
 #
 #   docker build --build-arg QUORATE_COMMIT=$(git rev-parse HEAD) --tag quorate .
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 # RocksDB's bindings are generated with libclang.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends libclang-dev \

@@ -6,7 +6,7 @@
 # and is kept in DIRECTORY for later runs. Each package gets its own copy of it, without a network.
 set -eu
 
-# Debian 13, the first release with Node.js 20.
+# Debian 13. Its Python and Node.js only install the server.
 SUITE=trixie
 
 step() { echo "verify: $*"; }

@@ -18,7 +18,7 @@ jobs:
     timeout-minutes: 150
     container:
       # The image's C library determines the oldest systems on which the packages run.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # `--verify` creates namespaces and mounts /proc.
       options: --privileged
     steps:
@@ -29,14 +29,19 @@ jobs:
         run: grep --line-regexp --fixed-strings "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - name: Install Java and Python
+          environment-name: tools
+          create-args: python=3.15 openjdk=25 maven
+      - name: Use that Java and Python
         run: |
           apt-get update
-          apt-get install --yes --no-install-recommends default-jdk-headless maven python3-venv
+          # conda-forge's Maven is older than the build requires, so it fetches the current one.
+          micromamba run -n tools mvn --batch-mode dependency:unpack -DoutputDirectory=/opt -DmarkersDirectory=/tmp \
+            -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin
+          printf '%s\n' "$MAMBA_ROOT_PREFIX/envs/tools/bin" /opt/apache-maven-3.10.3/bin >>"$GITHUB_PATH"
       - name: Build and verify the packages
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"

@@ -22,7 +22,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests of power loss mount file systems, and killed processes need a parent that reaps them.
       options: --privileged --init
     steps:
@@ -33,7 +33,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - uses: actions/setup-go@v6
         with:
           go-version-file: clients/go/go.mod
@@ -41,11 +41,16 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - name: Install the linters, Java and Python
+          environment-name: tools
+          create-args: python=3.15 openjdk=25 maven
+      - name: Install the linters, and use that Java and Python
         run: |
           rustup component add clippy rustfmt
           rustup target add wasm32-unknown-unknown
           apt-get update
-          apt-get install --yes --no-install-recommends default-jdk-headless maven python3-venv
+          # conda-forge's Maven is older than the build requires, so it fetches the current one.
+          micromamba run -n tools mvn --batch-mode dependency:unpack -DoutputDirectory=/opt -DmarkersDirectory=/tmp \
+            -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin
+          printf '%s\n' "$MAMBA_ROOT_PREFIX/envs/tools/bin" /opt/apache-maven-3.10.3/bin >>"$GITHUB_PATH"
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: ${{ matrix.command }}

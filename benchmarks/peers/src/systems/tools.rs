@@ -11,7 +11,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-const NODE_REMEDY: &str = "install Node.js 20 or newer, with npm";
+const NODE_REMEDY: &str = "install Node.js 26 or newer, with npm";
 
 /// Returns the cache directory for downloads and build outputs.
 pub(crate) fn cache() -> Result<PathBuf> {
@@ -81,7 +81,7 @@ fn go(directory: &str, arguments: &[&str]) -> Result<Command> {
 
 /// Builds a Go program, and returns the version of its dependency `module`.
 pub(super) fn build_go(directory: &str, module: &str, binary: &Path) -> Result<String> {
-    const REMEDY: &str = "install Go 1.26 or newer, for example with `cargo xtask setup --go`";
+    const REMEDY: &str = "install Go 1.27 or newer, for example with `cargo xtask setup --go`";
     print_progress(&format!("building {module}: the first build takes minutes, later builds take seconds"));
     run(go(directory, &["build", "-modcacherw", "-o"])?.arg(binary).arg("."), REMEDY)?;
     run(&mut go(directory, &["list", "-m", "-f", "{{.Version}}", module])?, REMEDY)

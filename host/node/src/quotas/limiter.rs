@@ -65,7 +65,7 @@ impl WritesInFlight {
         }
         let bytes = command.size() as u64;
         let add = |total| (total < self.bytes_max).then_some(total + bytes);
-        let is_added = self.limiter.in_flight_bytes.fetch_update(Relaxed, Relaxed, add).is_ok();
+        let is_added = self.limiter.in_flight_bytes.try_update(Relaxed, Relaxed, add).is_ok();
         if is_added {
             self.bytes += bytes;
         } else {

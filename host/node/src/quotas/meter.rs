@@ -148,7 +148,7 @@ impl Meter {
         // This cannot fail, because the closure always returns `Some`.
         let _ = self
             .stored_bytes
-            .fetch_update(Relaxed, Relaxed, |bytes| Some(bytes.saturating_add(after).saturating_sub(before)));
+            .try_update(Relaxed, Relaxed, |bytes| Some(bytes.saturating_add(after).saturating_sub(before)));
     }
 
     pub(crate) fn storage_limit(&self) -> Option<u64> {

@@ -156,7 +156,7 @@ impl TokenBucket {
 
 fn update(balance: &AtomicI64, change: impl Fn(i64) -> i64) {
     // This cannot fail, because the closure always returns `Some`.
-    let _ = balance.fetch_update(Relaxed, Relaxed, |balance| Some(change(balance)));
+    let _ = balance.try_update(Relaxed, Relaxed, |balance| Some(change(balance)));
 }
 
 fn to_i64_saturating(amount: u64) -> i64 {

@@ -22,7 +22,7 @@ impl Sampler {
         }
         let next = |accumulator: u32| Some((accumulator + self.per_million) % MILLION);
         let accumulator =
-            self.accumulator.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or_default();
+            self.accumulator.try_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or_default();
         accumulator + self.per_million >= MILLION
     }
 }
