@@ -20,7 +20,7 @@ pub(crate) fn main() -> Result<(), Box<dyn Error>> {
         })?),
         None => abbreviate(ARCHIVED_COMMIT).or_else(checked_out_commit),
     };
-    let suffix = commit.map(|commit| format!(" ({commit})")).unwrap_or_default();
+    let suffix = commit.map_or_default(|commit| format!(" ({commit})"));
     println!("cargo::rustc-env=QUORATE_RELEASE={}{suffix}", env::var("CARGO_PKG_VERSION")?);
     Ok(())
 }

@@ -70,7 +70,7 @@ impl Arguments {
     /// Fails if the command line is invalid, or requests help or the version.
     pub(crate) fn parse_line(line: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
         let matches = Self::command().try_get_matches_from(line).map_err(|mut error| {
-            let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+            let context = |kind| error.get(kind).map_or_default(ToString::to_string);
             let (option, usage) = (context(ContextKind::InvalidArg), context(ContextKind::Usage));
             let server_options = ServerArguments::augment_args(clap::Command::new("quorate"));
             let matches_option = |argument: &clap::Arg| {

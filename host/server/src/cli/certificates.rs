@@ -100,7 +100,7 @@ fn create(arguments: &CertificatesCreateArguments) -> Result<CertificatesReport,
         let mut names = vec![name.clone(), host.trim_matches(['[', ']']).to_owned()];
         names.extend(arguments.names.iter().cloned());
         let existing = certificate.exists().then(|| read(&certificate)).transpose()?;
-        let previous_names = existing.as_deref().map(certified_names).unwrap_or_default();
+        let previous_names = existing.as_deref().map_or_default(certified_names);
         if let Some(existing) = existing.filter(|_| !arguments.renew) {
             let file = certificate.display();
             match verify(&existing) {

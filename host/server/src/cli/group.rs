@@ -228,7 +228,7 @@ async fn list(arguments: GroupListArguments, output: Output) -> Result<(), Failu
     }
     let nodes = if groups.iter().any(|group| group.leader_node == 0 || group.members.len() == 1) {
         // The node list is optional: the groups are still listed if this request fails.
-        client.list_nodes().await.map(|response| response.nodes).unwrap_or_default()
+        client.list_nodes().await.map_or_default(|response| response.nodes)
     } else {
         Vec::new()
     };

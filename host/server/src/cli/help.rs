@@ -65,7 +65,7 @@ mod tests {
         let subcommands =
             command.get_subcommands().filter(|command| command.get_name() != "help").collect::<Vec<_>>();
         if subcommands.is_empty() {
-            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+            let about = command.get_about().map_or_default(ToString::to_string);
             rows.push_str(&format!("| `{name}` | {about} |\n"));
         }
         for command in subcommands {

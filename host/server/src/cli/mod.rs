@@ -105,7 +105,6 @@ pub fn command() -> clap::Command {
 pub type NacosCommand = Option<fn(&'static str) -> clap::Command>;
 
 /// Parses the command line, runs the command, and returns the exit code.
-#[must_use]
 pub fn main(nacos: NacosCommand) -> ExitCode {
     if let Some(help_result) = help::handle_help_errors(env::args_os()) {
         return match help_result {

@@ -34,7 +34,7 @@ fn addresses(from_arguments: &[String], variable: Option<&str>) -> Vec<String> {
     if !from_arguments.is_empty() {
         return from_arguments;
     }
-    let from_variable = variable.map(split).unwrap_or_default();
+    let from_variable = variable.map_or_default(split);
     if from_variable.is_empty() { vec![format!("127.0.0.1:{PORT_DEFAULT}")] } else { from_variable }
 }
 

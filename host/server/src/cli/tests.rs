@@ -67,7 +67,7 @@ fn every_command_and_argument_has_help() {
     fn check(command: &clap::Command) {
         assert!(command.get_about().is_some(), "{}", command.get_name());
         for argument in command.get_arguments().filter(|argument| !argument.is_hide_set()) {
-            let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
+            let help = argument.get_help().map_or_default(ToString::to_string);
             assert!(help.len() > 5, "{} {}", command.get_name(), argument.get_id());
             assert!(!help.contains("It would stand"), "{} {}", command.get_name(), argument.get_id());
         }

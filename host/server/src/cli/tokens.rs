@@ -218,7 +218,7 @@ async fn create(arguments: TokenCreateArguments, output: Output) -> Result<(), F
     let valid = arguments.valid.unwrap_or_default();
     let request = CreateTokenRequest {
         name: arguments.name,
-        tenant: arguments.tenant.map(|tenant| tenant.to_string()).unwrap_or_default(),
+        tenant: arguments.tenant.map_or_default(|tenant| tenant.to_string()),
         role: role.into(),
         valid_ms: u64::try_from(valid.as_millis()).unwrap_or(u64::MAX),
         replaces: 0,

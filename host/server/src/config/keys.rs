@@ -80,7 +80,7 @@ const STRUCTURED_KEYS: [Row; 21] = [
         tls_file(config, |tls| tls.public.as_ref().map_or(Path::new(""), |public| &public.key))
     }),
     (key("tls", "plain", Syntax::Text), |config| {
-        let plain = config.node.tls.as_ref().map(|tls| tls.plain).unwrap_or_default();
+        let plain = config.node.tls.as_ref().map_or_default(|tls| tls.plain);
         quoted(&format!("{plain:?}").to_lowercase())
     }),
     (key("traces", "collector", Syntax::Text), |config| {
@@ -111,7 +111,7 @@ fn array(items: impl Iterator<Item = String>) -> String {
 }
 
 fn tls_file(config: &Config, file: fn(&TlsSettings) -> &Path) -> String {
-    quoted(&config.node.tls.as_ref().map(|tls| file(tls).to_string_lossy()).unwrap_or_default())
+    quoted(&config.node.tls.as_ref().map_or_default(|tls| file(tls).to_string_lossy()))
 }
 
 impl Config {

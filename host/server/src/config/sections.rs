@@ -53,10 +53,8 @@ impl Source<'_> {
             _ => None,
         };
         let parsed = parsed.ok_or_else(|| {
-            let alternatives = known
-                .alternatives()
-                .map(|alternatives| format!(", or be {alternatives}"))
-                .unwrap_or_default();
+            let alternatives =
+                known.alternatives().map_or_default(|alternatives| format!(", or be {alternatives}"));
             let reason = format!(
                 "{key} is {value}, but must be written as in `{key} = {}`{alternatives}",
                 known.default

@@ -87,7 +87,7 @@ impl Source<'_> {
         let invalid = |error: toml::de::Error| {
             let span = error.span().unwrap_or(text.len()..text.len());
             let remedy = quotes_remedy(text, &error).filter(|_| !self.is_from_variable(&span));
-            let remedy = remedy.map(|remedy| format!("; {remedy}")).unwrap_or_default();
+            let remedy = remedy.map_or_default(|remedy| format!("; {remedy}"));
             self.error(span, format!("{}{remedy}", error.message()))
         };
         let mut table = DeTable::parse(text).map_err(invalid)?;

@@ -194,11 +194,8 @@ impl Report for DevReport {
             "127.0.0.1:7300" => String::new(),
             other => format!("export QUORATE_SERVER={other}\n  "),
         };
-        let nacos = self
-            .nacos
-            .map(|address| format!("Nacos clients can connect to {address}.\n"))
-            .unwrap_or_default();
-        let users = self.users.as_ref().map(UsersReport::human).unwrap_or_default();
+        let nacos = self.nacos.map_or_default(|address| format!("Nacos clients can connect to {address}.\n"));
+        let users = self.users.as_ref().map_or_default(UsersReport::human);
         let running = format!(
             "A single-node cluster is running at {0}. Its data is in {1}. Press Ctrl-C to stop it.\n\
              Anyone who can reach that address has full access.\n\

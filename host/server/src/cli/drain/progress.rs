@@ -161,7 +161,7 @@ mod tests {
 
     fn reasons(progress: &Progress) -> Vec<String> {
         let errors = progress.reports().into_iter().map(|report| report.error);
-        errors.map(|error| error.map(|error| error.reason).unwrap_or_default()).collect()
+        errors.map(|error| error.map_or_default(|error| error.reason)).collect()
     }
 
     #[test]

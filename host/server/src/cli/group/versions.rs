@@ -222,7 +222,7 @@ async fn rollback(arguments: &RollbackArguments, output: Output) -> Result<(), F
 async fn history(arguments: &GroupNameArguments, output: Output) -> Result<(), Failure> {
     let client = server::client(&arguments.server, ClientConfig::default())?;
     let described = client.describe_group(&arguments.name.to_string()).await?;
-    let plugin = described.group.map(|group| group.plugin).unwrap_or_default();
+    let plugin = described.group.map_or_default(|group| group.plugin);
     output.print(&HistoryReport::new(arguments.name.to_string(), plugin, described.upgrades))
 }
 

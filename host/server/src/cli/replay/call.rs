@@ -115,7 +115,7 @@ impl Heading {
 
 impl Display for Heading {
     fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
-        let ordinal = self.ordinal.map(|ordinal| format!(".{ordinal}")).unwrap_or_default();
+        let ordinal = self.ordinal.map_or_default(|ordinal| format!(".{ordinal}"));
         write!(out, "{}{ordinal}  {}  ", self.index, format_time(self.time_ms))?;
         match &self.subject {
             Subject::Command(command) => {

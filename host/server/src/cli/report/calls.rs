@@ -62,7 +62,7 @@ impl Report for CallsReport {
         let mut rows = table(&["ROUTING KEY", "ID", "METHOD", "ATTEMPTS", "FAILING SINCE AT LEAST", "DUE"]);
         for call in &self.calls {
             let [key, id, method] = [&call.routing_key, &call.id, &call.method].map(|text| printable(text));
-            let since = call.failing_since_ms.map(time).unwrap_or_default();
+            let since = call.failing_since_ms.map_or_default(time);
             rows.add_row([key, id, method, call.attempts.to_string(), since, time(call.due_ms)]);
         }
         format!("{}\n{summary}", table_text(&rows))

@@ -62,7 +62,7 @@ impl Report for EventReport {
             Self::Event { range, index, ordinal, topic, payload, .. } => {
                 // The topic also comes from the plugin, so escape its control characters.
                 let topic = Payload(topic.clone().into());
-                let range = range.map(|range| format!("{range}:")).unwrap_or_default();
+                let range = range.map_or_default(|range| format!("{range}:"));
                 format!("{range}{index}.{ordinal} {topic}: {payload}")
             }
             Self::Missed { count: 0 } => "missed an unknown number of events".to_owned(),

@@ -279,7 +279,7 @@ pub(crate) struct GroupReport {
 impl Report for GroupReport {
     fn human(&self) -> String {
         let group = &self.group;
-        let checkpoints = group.checkpoints.map(|mode| format!(", {mode} checkpoints")).unwrap_or_default();
+        let checkpoints = group.checkpoints.map_or_default(|mode| format!(", {mode} checkpoints"));
         let mut text = format!(
             "group   {} (ID {})\nplugin  {} ({} machine{checkpoints}, execution version {}, sha256 \
              {})\n{}\n",

@@ -78,8 +78,7 @@ pub(crate) struct StepLines {
 impl Report for TestReport {
     fn human(&self) -> String {
         let Self { file, cases, steps, fuel, slices, .. } = self;
-        let moved =
-            slices.map(|slices| format!("; {slices} slices moved between ranges")).unwrap_or_default();
+        let moved = slices.map_or_default(|slices| format!("; {slices} slices moved between ranges"));
         format!("{} passed: {cases} cases with {steps} steps, using {fuel} fuel{moved}", file.display())
     }
 }

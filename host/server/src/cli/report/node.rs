@@ -123,7 +123,7 @@ fn alarm_lines(id: u64, alarms: &[String]) -> String {
 }
 
 fn pause_paragraph(placement: Option<&DriverStatus>) -> String {
-    placement.and_then(DriverStatus::pause_notice).map(|notice| format!("\n\n{notice}")).unwrap_or_default()
+    placement.and_then(DriverStatus::pause_notice).map_or_default(|notice| format!("\n\n{notice}"))
 }
 
 impl NodeList {

@@ -210,7 +210,7 @@ impl ReplicaReport {
                 0 => "-".to_owned(),
                 index => format!("{index} ({})", size(replica.snapshot_bytes)),
             };
-            let log_size = replica.log_bytes.map(|bytes| format!(" ({})", size(bytes))).unwrap_or_default();
+            let log_size = replica.log_bytes.map_or_default(|bytes| format!(" ({})", size(bytes)));
             table.add_row([
                 if is_node_view { replica.group_name.clone() } else { replica.node.to_string() },
                 if replica.asleep { "hibernating" } else { replica.state }.to_owned(),

@@ -153,7 +153,7 @@ impl VerificationReport {
                 self.breaking_changes = Some(changes.iter().map(ChangeRow::from).collect());
             }
             Compatibility::Skipped(failure) | Compatibility::Failed(failure) => {
-                let cause = failure.cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
+                let cause = failure.cause.as_ref().map_or_default(|cause| format!(": {cause}"));
                 self.comparison_failure = Some(format!("{}{cause}", failure.message));
             }
         }

@@ -171,7 +171,7 @@ impl Bundle {
         let mut token = String::new();
         for number in 1..=PAGES_MAX {
             let page = fetch(token).await;
-            token = page.as_ref().map(|(next, _)| next.clone()).unwrap_or_default();
+            token = page.as_ref().map_or_default(|(next, _)| next.clone());
             self.add(&format!("{directory}/{number}.json"), type_name, page.map(|(_, page)| page));
             if token.is_empty() {
                 return;

@@ -34,8 +34,8 @@ pub(crate) async fn compare(client: &Client, group: &GroupName, plugin: &PluginR
         Ok(Some(old)) => match candidate(client, group, plugin).await {
             Ok(new) => Compatibility::Compared {
                 changes: breaking_changes(&old, new.as_ref()),
-                opened: new.as_ref().map(|new| opened_methods(&old, new)).unwrap_or_default(),
-                builds: new.map(|new| index_builds(&old, &new)).unwrap_or_default(),
+                opened: new.as_ref().map_or_default(|new| opened_methods(&old, new)),
+                builds: new.map_or_default(|new| index_builds(&old, &new)),
             },
             Err(failure) => Compatibility::Failed(failure),
         },

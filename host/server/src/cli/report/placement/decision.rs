@@ -61,7 +61,7 @@ impl Decision {
         let first = usize::from(decisions.iter().all(|decision| decision.time_ms.is_none()));
         let mut table = table(&["TIME", "GROUP", "ACTION", "RULE", "REASON"][first..]);
         for Self { time_ms, group, summary, rule, reason, .. } in decisions {
-            table.add_row(&[&time_ms.map(time).unwrap_or_default(), group, summary, rule, reason][first..]);
+            table.add_row(&[&time_ms.map_or_default(time), group, summary, rule, reason][first..]);
         }
         table_text(&table)
     }
