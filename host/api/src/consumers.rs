@@ -158,6 +158,6 @@ fn totals(ShardedConsumers { consumers, newest }: ShardedConsumers) -> v1::ListC
         let ShardedConsumer { cursor, pending_events, pending_bytes, oldest_pending_ms } = total;
         v1::Consumer { name, cursor: cursor.to_string(), pending_events, pending_bytes, oldest_pending_ms }
     });
-    let newest_cursor = newest.map(|cursor| cursor.to_string()).unwrap_or_default();
+    let newest_cursor = newest.map_or_default(|cursor| cursor.to_string());
     v1::ListConsumersResponse { consumers: consumers.collect(), newest_cursor }
 }

@@ -307,7 +307,7 @@ pub(super) fn upgrade(upgrade: &Upgrade) -> v1::Upgrade {
         outcome: upgrade.outcome.as_ref().map(|outcome| v1::UpgradeOutcome {
             index: outcome.index.unwrap_or_default(),
             time_ms: outcome.time_ms,
-            failure: outcome.failure.as_deref().map(wording::upgrade_failure).unwrap_or_default(),
+            failure: outcome.failure.as_deref().map_or_default(wording::upgrade_failure),
         }),
     }
 }
@@ -416,10 +416,7 @@ pub(super) fn replica(replica: ReplicaView, group_name: String) -> v1::ReplicaSt
         timers_pending: replica.timers_pending,
         timer_next_ms: replica.timer_next_ms,
         trapped_timers: replica.trapped_timers.into_iter().map(trapped_timer).collect(),
-        plugin_digest: replica
-            .plugin
-            .map(|code| Bytes::copy_from_slice(code.plugin.as_bytes()))
-            .unwrap_or_default(),
+        plugin_digest: replica.plugin.map_or_default(|code| Bytes::copy_from_slice(code.plugin.as_bytes())),
         execution: replica.plugin.map_or(0, |code| code.execution.number()),
         state_version: replica.state_version,
         upgrade_waits_for: replica.upgrade_blocker,

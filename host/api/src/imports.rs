@@ -146,7 +146,7 @@ service!(
                     is_finished: progress.waits_for.is_none(),
                     group: Some(convert::group(&progress.group)),
                     waits_for: progress.waits_for.unwrap_or_default(),
-                    replaced: progress.replaced.map(|name| name.to_string()).unwrap_or_default(),
+                    replaced: progress.replaced.map_or_default(|name| name.to_string()),
                 })
             })
             .await

@@ -75,7 +75,7 @@ service!(
                 let nodes = self.node.nodes.list().into_iter().map(convert::node);
                 let mut nodes: Vec<v1::Node> = nodes.map(|node| auth.redact_node(node)).collect();
                 nodes.sort_by_key(|node| node.id);
-                let cluster_id = self.node.nodes.cluster_id().map(|id| id.to_string()).unwrap_or_default();
+                let cluster_id = self.node.nodes.cluster_id().map_or_default(|id| id.to_string());
                 Ok(v1::ListNodesResponse {
                     cluster: self.node.config.current().cluster.clone(),
                     nodes,

@@ -184,7 +184,7 @@ pub(super) fn tenant_and_role(grant: &Grant) -> (String, i32) {
         Grant::Gateway { .. } => v1::TokenRole::Gateway,
         Grant::Namespaces { .. } => v1::TokenRole::Namespaces,
     };
-    (grant.tenant().map(ToString::to_string).unwrap_or_default(), role.into())
+    (grant.tenant().map_or_default(ToString::to_string), role.into())
 }
 
 /// Describes the caller. An operator who signed in appears as a token with the ID 0.
@@ -251,7 +251,7 @@ pub(super) fn audit_record(record: &AuditRecord) -> v1::AuditRecord {
         index: record.position.index,
         actor: if token.is_some() { record.actor.clone() } else { wording::actor(&record.actor).to_owned() },
         token: token.map_or(0, |token| token.0),
-        from: requester.map(|requester| requester.address.clone()).unwrap_or_default(),
+        from: requester.map_or_default(|requester| requester.address.clone()),
         tenant: record.tenant.clone(),
         change: wording::description(&record.description),
         ordinal: record.position.ordinal,

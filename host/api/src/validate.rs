@@ -67,7 +67,7 @@ pub(super) fn page<T>(
     rest.sort_by_cached_key(&name);
     let has_more = rest.len() > size;
     rest.truncate(size);
-    let next = rest.last().filter(|_| has_more).map(name).unwrap_or_default();
+    let next = rest.last().filter(|_| has_more).map_or_default(name);
     Ok((rest, next))
 }
 
@@ -93,8 +93,7 @@ pub(super) fn page_of_replicas(
     }
     let has_more = replicas.len() > size;
     replicas.truncate(size);
-    let next =
-        replicas.last().filter(|_| has_more).map(|replica| replica.group.to_string()).unwrap_or_default();
+    let next = replicas.last().filter(|_| has_more).map_or_default(|replica| replica.group.to_string());
     Ok((replicas, next))
 }
 

@@ -86,7 +86,7 @@ pub fn reconcile(
             continue;
         }
         let pending = group.pending_upgrade().filter(|_| !is_witness);
-        for digest in [Some(group.digest).filter(|_| !is_witness), pending.map(|upgrade| upgrade.digest)]
+        for digest in [(!is_witness).then_some(group.digest), pending.map(|upgrade| upgrade.digest)]
             .into_iter()
             .flatten()
         {

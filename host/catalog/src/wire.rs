@@ -181,7 +181,7 @@ impl From<&Change> for v1::command::Change {
             }),
             Change::UpgradeGroup { name, plugin } => Self::UpgradeGroup(v1::UpgradeGroup {
                 name: name.to_string(),
-                plugin: plugin.as_ref().map(ToString::to_string).unwrap_or_default(),
+                plugin: plugin.as_ref().map_or_default(ToString::to_string),
             }),
             Change::RecordPrepared { group, number, node, failure } => Self::NotePrepared(v1::NotePrepared {
                 group: group.0,

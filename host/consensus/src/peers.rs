@@ -138,7 +138,7 @@ impl Peers {
     }
 
     pub(crate) fn contact(&self, node: NodeId) -> Contact {
-        self.peers.get(&node).map(|peer| peer.contact).unwrap_or_default()
+        self.peers.get(&node).map_or_default(|peer| peer.contact)
     }
 
     /// Merges in the latest information about `node` that any Raft worker has recorded.

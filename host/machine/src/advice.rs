@@ -28,7 +28,7 @@ pub(crate) fn for_trap(trap: &Trap, error: &Error, state: &HostState, budget: u6
         TrapKind::OutOfFuel => format!(" of {budget}{}", fuel_advice(error, state, budget)),
         TrapKind::OutOfMemory => exhaustion_advice(error, "memory_bytes_max"),
         TrapKind::StackOverflow => format!("; {RECURSION_REMEDY}"),
-        TrapKind::LimitExceeded => state.exceeded_limit.map(limit_remedy).unwrap_or_default(),
+        TrapKind::LimitExceeded => state.exceeded_limit.map_or_default(limit_remedy),
         // The plugin has exited, as some runtimes do when they are out of memory.
         TrapKind::Instruction if state.memory.growth_denied => {
             let (max, advice) = (state.limits.memory_bytes_max, exhaustion_advice(error, "memory_bytes_max"));

@@ -105,7 +105,7 @@ impl Monitor {
     /// The local replica's recent log lines, followed by its recent traps.
     #[must_use]
     pub fn logs(&self, group: GroupId) -> Vec<LogRecord> {
-        self.views.registry.get(group).map(|replica| replica.shared.log.records()).unwrap_or_default()
+        self.views.registry.get(group).map_or_default(|replica| replica.shared.log.records())
     }
 
     /// The sums of the counters of these groups' local replicas.

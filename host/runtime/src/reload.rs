@@ -93,7 +93,7 @@ impl Reloader {
 
     /// Returns the values in effect, or none if reloads are not enabled. Blocks during a reload.
     pub fn values(&self) -> Vec<KeyValue> {
-        lock(&self.source).as_ref().map(|(_, values)| values.clone()).unwrap_or_default()
+        lock(&self.source).as_ref().map_or_default(|(_, values)| values.clone())
     }
 
     /// Loads the configuration, applies it, and returns the keys that changed. Blocks on the file system.

@@ -15,7 +15,7 @@ pub enum StorageError {
     #[error(
         "the data directory {path} is in use by another process{}: stop that process, or give this node its own \
         directory",
-        holder_pid.map(|pid| format!(" (process {pid})")).unwrap_or_default()
+        holder_pid.map_or_default(|pid| format!(" (process {pid})"))
     )]
     InUse {
         path: PathBuf,
@@ -110,7 +110,7 @@ pub enum StorageError {
         "the data of group {group} on disk is damaged: {detail}{}: remove its replica from this node with `quorate \
         group members remove`, and add a new one with `quorate group members add`; if other groups are damaged \
         too, check the disk",
-        index.map(|index| format!(" at index {index}")).unwrap_or_default()
+        index.map_or_default(|index| format!(" at index {index}"))
     )]
     Corruption {
         group: GroupId,

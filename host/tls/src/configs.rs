@@ -91,7 +91,7 @@ impl TlsConfigs {
             }))
             .with_client_cert_resolver(resolver);
 
-        let public_chain = public.as_ref().map(|public| public.chain.as_slice()).unwrap_or_default();
+        let public_chain = public.as_ref().map_or_default(|public| public.chain.as_slice());
         let lifetimes =
             [(Role::Public, public_chain), (Role::Node, &node.chain), (Role::Authority, authorities)]
                 .into_iter()

@@ -13,7 +13,7 @@ use x509_parser::{extensions::GeneralName, parse_x509_certificate};
 /// no certificate.
 #[must_use]
 pub fn certified_names(pem: &[u8]) -> Vec<String> {
-    certificates(pem).unwrap_or_default().first().map(alternative_names).unwrap_or_default()
+    certificates(pem).unwrap_or_default().first().map_or_default(alternative_names)
 }
 
 /// Whether this is a DNS name, a wildcard name or an IP address.

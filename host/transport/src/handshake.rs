@@ -97,7 +97,7 @@ pub(crate) fn describe_cluster(cluster: Option<&ClusterId>) -> String {
 
 /// Encodes a cluster ID. `None` becomes an empty byte string.
 pub(crate) fn cluster_id_to_wire(cluster: Option<ClusterId>) -> Bytes {
-    cluster.map(|cluster| Bytes::copy_from_slice(cluster.as_bytes())).unwrap_or_default()
+    cluster.map_or_default(|cluster| Bytes::copy_from_slice(cluster.as_bytes()))
 }
 
 pub(crate) fn cluster_id_from_wire(id: &[u8]) -> Result<Option<ClusterId>, ClusterIdError> {

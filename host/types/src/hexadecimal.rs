@@ -5,7 +5,7 @@
 pub(crate) fn decode_array<const N: usize>(text: &str) -> Option<[u8; N]> {
     let digit = |digit: u8| u8::try_from(char::from(digit).to_digit(16)?).ok();
     let mut bytes = [0; N];
-    for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
+    for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().as_chunks::<2>().0) {
         *byte = digit(pair[0])? << 4 | digit(pair[1])?;
     }
     (text.len() == 2 * N).then_some(bytes)

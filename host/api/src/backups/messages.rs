@@ -132,6 +132,6 @@ fn entries(EntryBatch { entries, plugins }: EntryBatch) -> v1::LogEntries {
 fn plugin(plugin: &PluginIdentity) -> v1::PluginIdentity {
     v1::PluginIdentity {
         digest: Bytes::copy_from_slice(plugin.digest.as_bytes()),
-        reference: plugin.reference.as_ref().map(ToString::to_string).unwrap_or_default(),
+        reference: plugin.reference.as_ref().map_or_default(ToString::to_string),
     }
 }

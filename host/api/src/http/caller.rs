@@ -35,7 +35,7 @@ pub(super) struct HttpCaller {
 }
 
 fn path_and_query(uri: &Uri) -> String {
-    uri.path_and_query().map(ToString::to_string).unwrap_or_default()
+    uri.path_and_query().map_or_default(ToString::to_string)
 }
 
 impl HttpCaller {

@@ -107,7 +107,7 @@ impl HttpError {
 
     /// The machine-readable reason code, or an empty string if the status has none.
     pub(super) fn reason(&self) -> String {
-        self.status.get_details_error_info().map(|info| info.reason).unwrap_or_default()
+        self.status.get_details_error_info().map_or_default(|info| info.reason)
     }
 
     /// Returns the value of `Retry-After`: the error's retry delay rounded up to seconds, and at least 1.

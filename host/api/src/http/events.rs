@@ -32,7 +32,7 @@ const HEADERS: [(&str, &str); 3] = [
 
 /// Formats one event. Compact JSON contains no line breaks, so one `data` line is enough.
 pub(super) fn format_event(kind: &str, id: Option<String>, data: &Value) -> String {
-    let id = id.map(|id| format!("id: {id}\n")).unwrap_or_default();
+    let id = id.map_or_default(|id| format!("id: {id}\n"));
     format!("event: {kind}\n{id}data: {data}\n\n")
 }
 

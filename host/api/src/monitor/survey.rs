@@ -134,7 +134,7 @@ fn to_wire(
             age_ms: outbox.age_ms,
             refuses_clients: outbox.refuses_clients,
             holds_timers: outbox.holds_timers,
-            obstacle: outbox.obstacle.map(Obstacle::name).unwrap_or_default(),
+            obstacle: outbox.obstacle.map_or_default(Obstacle::name),
         }),
     }
 }

@@ -41,7 +41,7 @@ pub(crate) fn preferences(placement: &GroupPlacement) -> v1::GroupPlacement {
     let spread = placement.spread.as_ref();
     v1::GroupPlacement {
         spread: spread.map(|keys| v1::Spread { keys: keys.iter().map(ToString::to_string).collect() }),
-        lead: placement.leader_label.as_ref().map(ToString::to_string).unwrap_or_default(),
+        lead: placement.leader_label.as_ref().map_or_default(ToString::to_string),
         pinned: placement.is_pinned,
         replicas: placement.replicas.unwrap_or_default(),
     }

@@ -57,7 +57,7 @@ pub fn drain_move(planned: &DrainMove, group: String) -> v1::DrainMove {
         role: member_role(planned.role).into(),
         state: state.into(),
         to_node: node_or_zero(to),
-        problem: problem.map(ToString::to_string).unwrap_or_default(),
+        problem: problem.map_or_default(ToString::to_string),
     }
 }
 
@@ -105,9 +105,9 @@ pub(super) fn explanation(
         let node = nodes.get(&verdict.node);
         v1::NodeVerdict {
             node: verdict.node.0,
-            labels: node.map(|node| messages::labels(&node.labels)).unwrap_or_default(),
+            labels: node.map_or_default(|node| messages::labels(&node.labels)),
             health: health(node.map_or(NodeHealth::Dead, |node| node.health)).into(),
-            role: verdict.role.map(member_role).unwrap_or_default().into(),
+            role: verdict.role.map_or_default(member_role).into(),
             obstacle: verdict.obstacle.as_ref().map(|obstacle| note(obstacle.name(), obstacle)),
         }
     });
@@ -135,7 +135,7 @@ fn group_name(catalog: &CatalogState, group: GroupId) -> String {
     if group == GroupId::CATALOG {
         return catalog_group().name.to_string();
     }
-    catalog.group(group).map(|group| group.name.to_string()).unwrap_or_default()
+    catalog.group(group).map_or_default(|group| group.name.to_string())
 }
 
 fn planned(decision: &PlacementDecision, catalog: &CatalogState) -> v1::PlacementDecision {

@@ -41,7 +41,7 @@ pub(crate) async fn run(node: NodeHandle) {
             let Some(now) = revision(&node, group) else { continue };
             let Inspected { mut inspection, visited, mut stepped } =
                 earlier.remove(&group).unwrap_or_default();
-            inspection.advance(visited.map(|time| time.elapsed()).unwrap_or_default());
+            inspection.advance(visited.map_or_default(|time| time.elapsed()));
             if inspection.is_due(now) {
                 let turn = turns.entry(catalog.group(group).map(|group| group.name.tenant())).or_default();
                 if *turn < TENANT_TURN {

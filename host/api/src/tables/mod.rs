@@ -49,7 +49,7 @@ async fn list(
 ) -> Result<v1::ListTablesResponse, ApiError> {
     let target = Target::resolve(api, &auth, &request.group, deadline).await?;
     let tokens = PageTokens::for_list(target.id);
-    let start = tokens.decode(&request.page_token)?.map(|cursor| cursor.position).unwrap_or_default();
+    let start = tokens.decode(&request.page_token)?.map_or_default(|cursor| cursor.position);
     let (tables, next) =
         target.read(start.clone().into(), false, move |layout, store| layout.tables(store, &start)).await?;
     Ok(v1::ListTablesResponse {

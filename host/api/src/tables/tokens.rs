@@ -30,7 +30,7 @@ impl PageTokens {
         let token = |Cursor { position, key }: Cursor| {
             format!("{}{:x}-{:x}", self.prefix, Bytes::from(position), Bytes::from(key.unwrap_or_default()))
         };
-        cursor.map(token).unwrap_or_default()
+        cursor.map_or_default(token)
     }
 
     /// Returns `None` for the empty token.

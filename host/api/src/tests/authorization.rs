@@ -34,7 +34,7 @@ pub(super) fn with_token<T>(message: T, token: &str) -> Request<T> {
 }
 
 pub(super) fn reason_of(status: &Status) -> String {
-    status.get_details_error_info().map(|info| info.reason).unwrap_or_default()
+    status.get_details_error_info().map_or_default(|info| info.reason)
 }
 
 /// Skips a stream's messages, and returns the error that ends it.

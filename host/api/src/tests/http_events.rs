@@ -23,7 +23,7 @@ impl Watcher {
     /// Opens a stream, optionally after the event ID `last`, and checks that its headers forbid caching,
     /// buffering and compression.
     async fn open(server: &TestServer, path: &str, last: Option<&str>) -> Self {
-        let last = last.map(|last| format!("last-event-id: {last}\r\n")).unwrap_or_default();
+        let last = last.map_or_default(|last| format!("last-event-id: {last}\r\n"));
         Self::with_headers(server, path, &last).await
     }
 

@@ -121,7 +121,7 @@ async fn tenant_admin_manages_only_its_own_issuers_and_sees_stale_keys() {
         (creation("mine", operator_settings(), 1), reason::PERMISSION_DENIED),
     ] {
         let result = cluster.issuers().create_issuer(with_token(request, &owner)).await;
-        assert_eq!(result.err().as_ref().map(reason_of).unwrap_or_default(), expected);
+        assert_eq!(result.err().as_ref().map_or_default(reason_of), expected);
     }
     let listed = cluster.issuers().list_issuers(with_token(v1::ListIssuersRequest::default(), &owner)).await;
     let listed: Vec<_> =

@@ -34,7 +34,7 @@ impl CatalogState {
             Change::Lifecycle(LifecycleChange::Evict(name)) if self.level >= Level::RELEASE_0_5 => {
                 name.tenant().to_owned()
             }
-            change => requester.as_ref().map(|_| self.tenant_of(change)).unwrap_or_default(),
+            change => requester.as_ref().map_or_default(|_| self.tenant_of(change)),
         };
         let last_ids = (self.last_group_id, self.last_replica_id);
         let (reply, change) = match &command.change {
@@ -179,8 +179,8 @@ impl CatalogState {
             engine_fingerprint: fingerprint.to_owned(),
             status: before.map_or(NodeStatus::Active, |before| before.status),
             directory,
-            configured_labels: before.map(|before| before.configured_labels.clone()).unwrap_or_default(),
-            assigned_labels: before.map(|before| before.assigned_labels.clone()).unwrap_or_default(),
+            configured_labels: before.map_or_default(|before| before.configured_labels.clone()),
+            assigned_labels: before.map_or_default(|before| before.assigned_labels.clone()),
             drain: before.and_then(|before| before.drain),
         };
         Ok(self.put_node(node, format!("node {id} registered at {address}")))

@@ -26,7 +26,7 @@ impl CatalogState {
             audit: self.audit().map(Into::into).collect(),
             removed_nodes: self.removed_nodes.iter().map(|node| node.0).collect(),
             level: self.level().to_wire(),
-            cluster_id: self.cluster_id().map(wire::cluster_bytes).unwrap_or_default(),
+            cluster_id: self.cluster_id().map_or_default(wire::cluster_bytes),
             access: (*self.access != AccessState::default()).then(|| self.access().into()),
             placement_settings: self
                 .is_placement_enabled()

@@ -71,11 +71,7 @@ impl From<&Grant> for v1::Grant {
             .flat_map(NamespaceGrants::iter)
             .map(|(namespace, writable)| v1::NamespaceGrant { namespace: namespace.to_owned(), writable })
             .collect();
-        Self {
-            tenant: grant.tenant().map(ToString::to_string).unwrap_or_default(),
-            role: role.into(),
-            namespaces,
-        }
+        Self { tenant: grant.tenant().map_or_default(ToString::to_string), role: role.into(), namespaces }
     }
 }
 

@@ -26,7 +26,7 @@ fn keys(wire: &v1::LabelKeys) -> Result<Vec<LabelKey>, CatalogError> {
 }
 
 fn wire_leader_label(leader_label: Option<&Label>) -> String {
-    leader_label.map(Label::to_string).unwrap_or_default()
+    leader_label.map_or_default(Label::to_string)
 }
 
 fn leader_label(text: &str) -> Result<Option<Label>, CatalogError> {

@@ -41,7 +41,7 @@ pub(crate) fn instrument(bytes: &[u8]) -> Result<Vec<u8>> {
         match (validator.payload(&payload)?, &mut open_module) {
             (ValidPayload::Func(function, body), Some(module)) => module.add_function(function, &body)?,
             (ValidPayload::End(_), Some(_)) => {
-                let module = open_module.take().map(ModuleRewriter::finish).unwrap_or_default();
+                let module = open_module.take().map_or_default(ModuleRewriter::finish);
                 append_section(&mut component, ComponentSectionId::CoreModule.into(), &module);
             }
             (_, Some(module)) => module.add_section(&payload, bytes, &validator)?,

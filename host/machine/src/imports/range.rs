@@ -33,7 +33,7 @@ fn key(mut context: Context<'_>) -> Result<(Option<Vec<u8>>,)> {
 
 fn position(mut context: Context<'_>, key: &WasmList<u8>) -> Result<(Vec<u8>,)> {
     require_range(&mut context, "range.position")?;
-    let partitioning = context.data().range.as_ref().map(|range| range.partitioning).unwrap_or_default();
+    let partitioning = context.data().range.as_ref().map_or_default(|range| range.partitioning);
     let blocks = match partitioning {
         Partitioning::Ordered => 0,
         Partitioning::Hashed => length(key.len()) / HASH_BLOCK_BYTES + 1,
@@ -44,8 +44,7 @@ fn position(mut context: Context<'_>, key: &WasmList<u8>) -> Result<(Vec<u8>,)> 
 
 fn bounds(mut context: Context<'_>) -> Result<(StartAndEnd,)> {
     require_range(&mut context, "range.bounds")?;
-    let Bounds { start, end } =
-        context.data().range.as_ref().map(|range| range.bounds.clone()).unwrap_or_default();
+    let Bounds { start, end } = context.data().range.as_ref().map_or_default(|range| range.bounds.clone());
     let bytes = start.len() + end.as_deref().map_or(0, <[u8]>::len);
     fuel::charge(&mut context, fuel::CALL + fuel::bytes(bytes))?;
     Ok(((start.into(), end.map(Vec::from)),))

@@ -137,7 +137,7 @@ fn resharded(state: &CatalogState, name: &GroupName, finished: &FinishedReshardi
     };
     TimelineEvent {
         groups: [resharding.source, resharding.target].map(|id| name.range(id).to_string()).into(),
-        detail: failure.as_ref().map(|failure| shorten(&failure.cause)).unwrap_or_default(),
+        detail: failure.as_ref().map_or_default(|failure| shorten(&failure.cause)),
         ..of_group(state, name, event(kind, *ended_ms))
     }
 }

@@ -35,7 +35,7 @@ pub(super) fn group_problem(
         }
         _ => None,
     };
-    let location = node.map(|node| format!(" on node {node}")).unwrap_or_default();
+    let location = node.map_or_default(|node| format!(" on node {node}"));
     Some(Problem {
         is_critical: issue.is_critical(),
         node,

@@ -108,7 +108,7 @@ impl From<Problem> for v1::Problem {
             text,
             remedy,
             node: node.map_or(0, |node| node.0),
-            group: group.map(|name| name.to_string()).unwrap_or_default(),
+            group: group.map_or_default(|name| name.to_string()),
             tenant: tenant.unwrap_or_default(),
         }
     }
@@ -206,7 +206,7 @@ fn quota_problem(
     largest: Option<&GroupName>,
 ) -> Problem {
     let state = if is_full || used >= max { "has reached" } else { "is close to" };
-    let group = largest.map(|name| format!(" Its largest group is {name}.")).unwrap_or_default();
+    let group = largest.map_or_default(|name| format!(" Its largest group is {name}."));
     let users =
         if refuses_users(quota, used, max) { " New live queries of end users are refused." } else { "" };
     let text = format!("Tenant {tenant} {state} its {quota} quota ({used} of {max}).{group}{users}");

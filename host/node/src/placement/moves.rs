@@ -108,7 +108,7 @@ impl Moves {
 
     pub(super) fn failed_targets(&self, group: GroupId, clock: &mut PlanClock) -> Vec<NodeId> {
         let failures = self.failures.get(&group).filter(|failures| clock.is_before(failures.avoided_until));
-        failures.map(|failures| failures.targets.clone()).unwrap_or_default()
+        failures.map_or_default(|failures| failures.targets.clone())
     }
 
     /// Corrects a node's reported disk usage for the moves that have just finished. Otherwise, quick moves would

@@ -109,11 +109,7 @@ impl QuotaAllocator {
         node: NodeId,
         tenant: &TenantName,
     ) -> TenantShare {
-        let max = catalog
-            .access()
-            .tenant(tenant.as_str())
-            .map(|tenant| tenant.quotas.rates_max)
-            .unwrap_or_default();
+        let max = catalog.access().tenant(tenant.as_str()).map_or_default(|tenant| tenant.quotas.rates_max);
         let unreported = TenantReports::default();
         let reports = self.tenants.get(tenant).unwrap_or(&unreported);
         let is_current =

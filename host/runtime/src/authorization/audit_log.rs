@@ -271,7 +271,7 @@ fn new_record(
         actor,
         token,
         client_ip: address(caller.address),
-        tenant: tenant.map(ToString::to_string).unwrap_or_default(),
+        tenant: tenant.map_or_default(ToString::to_string),
         method: action.method().to_owned(),
         target: describe_target(target),
         ..LocalAuditRecord::default()
@@ -279,7 +279,7 @@ fn new_record(
 }
 
 fn address(from: Option<SocketAddr>) -> String {
-    from.map(|from| from.ip().to_string()).unwrap_or_default()
+    from.map_or_default(|from| from.ip().to_string())
 }
 
 fn describe_target(target: ResourceScope<'_>) -> String {

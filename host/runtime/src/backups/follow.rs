@@ -59,7 +59,6 @@ impl Backups {
     /// Returns the response for each cursor in order, and holds the log after each cursor against compaction
     /// for the backup client named `follower`. If `tenant` is set, the groups of other tenants appear not to
     /// exist.
-    #[must_use]
     pub fn follow(
         &self,
         tenant: Option<TenantName>,

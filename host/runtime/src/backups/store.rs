@@ -104,7 +104,7 @@ impl Backups {
             let state = point.range.as_deref();
             let bounds = state.map_or_else(Bounds::all, |state| state.bounds.clone());
             if !point.is_fenced() && bounds.contains_location(&location) {
-                let partitioning = state.map(|state| state.partitioning).unwrap_or_default();
+                let partitioning = state.map_or_default(|state| state.partitioning);
                 return Ok(Some(StoreReader {
                     range,
                     partitioning,
@@ -136,7 +136,7 @@ impl Backups {
         let state = point.range.as_deref();
         Ok(StoreReader {
             range,
-            partitioning: state.map(|state| state.partitioning).unwrap_or_default(),
+            partitioning: state.map_or_default(|state| state.partitioning),
             bounds: state.map_or_else(Bounds::all, |state| state.bounds.clone()),
             view,
             activation: point.activation.clone(),

@@ -19,7 +19,7 @@ impl Catalog {
     /// Returns the Raft configuration of the catalog's group, as applied on this node.
     pub(crate) fn raft_configuration(&self) -> Configuration {
         let catalog = self.registry.get(GroupId::CATALOG);
-        catalog.map(|catalog| catalog.shared.progress().applied.configuration.clone()).unwrap_or_default()
+        catalog.map_or_default(|catalog| catalog.shared.progress().applied.configuration.clone())
     }
 
     /// Whether this node is still joining the cluster: its catalog replica has not received a configuration

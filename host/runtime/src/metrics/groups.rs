@@ -105,9 +105,7 @@ impl NodeMetrics {
                 counts.without_snapshot,
             ),
         ];
-        families.extend(
-            stats.map(|stats| raft_worker_families(stats, counts.without_quorum)).unwrap_or_default(),
-        );
+        families.extend(stats.map_or_default(|stats| raft_worker_families(stats, counts.without_quorum)));
         families.extend(self.per_group(&replicas, stats));
         families.extend(retention::families(&replicas, self.config.current().metrics_groups_max));
         families.extend(outboxes::families(&replicas, self.config.current().metrics_groups_max));

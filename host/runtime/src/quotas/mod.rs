@@ -113,7 +113,7 @@ impl TenantQuotas {
     /// Returns a tenant's per-node quotas.
     fn per_node_max(&self, tenant: &str) -> PerNodeResources<Option<u64>> {
         let state = self.cluster.catalog_state();
-        state.access().tenant(tenant).map(|tenant| tenant.quotas.per_node_max).unwrap_or_default()
+        state.access().tenant(tenant).map_or_default(|tenant| tenant.quotas.per_node_max)
     }
 
     /// Admits one more watch of a tenant. Returns its slot, the spawner for the tasks that forward its

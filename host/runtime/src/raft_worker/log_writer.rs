@@ -116,7 +116,7 @@ impl LogWriterThread {
     /// write little, so they all count under the empty tenant name.
     fn tenant_and_weight(&self, group: GroupId) -> (String, u32) {
         let replica = self.registry.get(group);
-        let tenant = replica.map(|replica| replica.shared.info.name.tenant().to_owned()).unwrap_or_default();
+        let tenant = replica.map_or_default(|replica| replica.shared.info.name.tenant().to_owned());
         let weight = self.inbox.weight(&tenant);
         (tenant, weight)
     }

@@ -97,8 +97,7 @@ impl Ranges {
                 load: reply.and_then(|reply| reply.load),
                 waits_for: reply
                     .filter(|_| sharded.retired.iter().any(|retired| retired.group == group.id))
-                    .map(|reply| reply.waits_for.clone())
-                    .unwrap_or_default(),
+                    .map_or_default(|reply| reply.waits_for.clone()),
             }
         });
         let reshardings = sharded.reshardings.iter().map(|resharding| {

@@ -38,7 +38,7 @@ pub(crate) async fn run_schedule(config: LiveConfig, registry: Arc<Registry>, st
             let is_due = |schedule: GroupSchedule| {
                 registry.filter_by_group(|group| schedule.is_due(group, last_poll, now))
             };
-            schedule.map(is_due).unwrap_or_default()
+            schedule.map_or_default(is_due)
         };
         due(snapshots).iter().for_each(|replica| replica.apply(ApplyInput::SnapshotDue));
         due(checks).iter().for_each(|replica| replica.apply(ApplyInput::ComparisonDue));

@@ -178,7 +178,7 @@ impl ReplicaViews {
             trapped_timers: progress
                 .timer_traps
                 .report(&progress.applied.timers, progress.findings.resolved_timers),
-            members: status.map(|status| self.member_views(status)).unwrap_or_default(),
+            members: status.map_or_default(|status| self.member_views(status)),
             member_change_blocker: change_waits_for.unwrap_or_default(),
             plugin: Some(progress.plugin),
             state_version: progress.state_version,

@@ -164,7 +164,7 @@ impl Router {
         let (quota, max) =
             if is_for_memory { ("plugin_memory_bytes", memory_max) } else { ("stored_bytes", stored_max) };
         // The quota may have just been removed.
-        let amount = max.map(|max| format!(" of {max}")).unwrap_or_default();
+        let amount = max.map_or_default(|max| format!(" of {max}"));
         let detail = format!(
             "tenant {tenant} has reached its quota{amount} for {quota}: group {name} accepts only commands that \
              do not grow its state"

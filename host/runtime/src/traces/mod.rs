@@ -111,6 +111,6 @@ impl Traces {
 
     /// Returns the numbers of exported and of dropped spans.
     pub(crate) fn export_counts(&self) -> (u64, u64) {
-        self.sender.as_ref().map(SpanSender::counters).unwrap_or_default()
+        self.sender.as_ref().map_or_default(SpanSender::counters)
     }
 }

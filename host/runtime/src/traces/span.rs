@@ -66,7 +66,7 @@ impl Span {
             trace_id: Bytes::copy_from_slice(&context.trace_id().to_be_bytes()),
             span_id: id(context.span_id()),
             trace_state: context.state().to_owned(),
-            parent_span_id: parent.map(id).unwrap_or_default(),
+            parent_span_id: parent.map_or_default(id),
             name,
             kind: kind.into(),
             start_time_unix_nano: unix_nanos(start_time),

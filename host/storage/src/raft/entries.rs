@@ -93,7 +93,7 @@ impl RaftStore {
         // Hold the lock until the database iterator exists, so that both show the same moment.
         let overlay = database.overlay();
         let group_overlay = overlay.group(group);
-        let locations = group_overlay.map(|overlay| overlay.locations(first, end)).unwrap_or_default();
+        let locations = group_overlay.map_or_default(|overlay| overlay.locations(first, end));
         let stored_end =
             group_overlay.and_then(GroupOverlay::stored_end).map_or(end, |stored_end| stored_end.min(end));
         let stored = (first < stored_end).then(|| {

@@ -28,7 +28,7 @@ impl ReplicaMetadata {
             truncated_index: self.truncated.index,
             truncated_term: self.truncated.term,
             configuration: Some((&self.configuration).into()),
-            plugin: self.plugin.map(|digest| Bytes::copy_from_slice(digest.as_bytes())).unwrap_or_default(),
+            plugin: self.plugin.map_or_default(|digest| Bytes::copy_from_slice(digest.as_bytes())),
             // This field has never been used.
             description: Bytes::new(),
         }

@@ -116,7 +116,7 @@ impl Manifest {
             data_bytes,
             chunk_bytes: SNAPSHOT_CHUNK_BYTES,
             chunk_crc32c: chunk_crc32c.clone(),
-            saved_point: header.tail.as_ref().map(|tail| tail.saved.encode().into()).unwrap_or_default(),
+            saved_point: header.tail.as_ref().map_or_default(|tail| tail.saved.encode().into()),
             saved_bytes: header.tail.as_ref().map_or(0, |tail| tail.saved_bytes),
             form: match form {
                 DataForm::File => snapshot_manifest::Form::Unspecified,

@@ -85,7 +85,7 @@ impl Watches {
             }
             Some(Request::ListConsumers(_)) => {
                 let stream = self.requests.retained_events(range, deadline).await?;
-                Ok(Reply::Consumers(stream.as_ref().map(consumers).unwrap_or_default()))
+                Ok(Reply::Consumers(stream.as_ref().map_or_default(consumers)))
             }
             Some(Request::ReadRound(_)) | None => Err(wire::malformed()),
         }
