@@ -172,7 +172,7 @@ impl Client {
     /// Returns a clone with both [`ClientConfig::deadline`] and [`ClientConfig::upload_deadline`] set to `deadline`.
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> Self {
-        let config = ClientConfig::clone(&self.config);
+        let config = *self.config;
         self.with_config(ClientConfig { deadline, upload_deadline: deadline, ..config })
     }
 

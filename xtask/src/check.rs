@@ -62,7 +62,7 @@ fn lint_for_webassembly() -> Result<()> {
         setup::ensure_installed(&["rust-web-clippy"]).map_err(|error| unavailable(format!("{error:#}")))?;
     }
     let sysroot = toolchain.private_sysroot(&mut |progress| print_progress(&progress.to_string()))?;
-    let flags = sysroot.map(|path| format!("--sysroot={}", path.display())).unwrap_or_default();
+    let flags = sysroot.map_or_default(|path| format!("--sysroot={}", path.display()));
     for (manifest, package) in WEBASSEMBLY_PACKAGES {
         cargo::run(
             Command::new(toolchain.cargo())

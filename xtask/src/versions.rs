@@ -36,5 +36,5 @@ pub(crate) fn of(language: &str) -> String {
 /// Returns the standard output of a program, which is empty if the program is missing.
 pub(crate) fn printed(program: impl AsRef<OsStr>, arguments: &[&str]) -> String {
     let output = Command::new(program).args(arguments).output();
-    output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default()
+    output.map_or_default(|output| String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -43,7 +43,7 @@ impl HistoryId {
     /// The path under which the history's objects are stored.
     #[must_use]
     pub fn prefix(&self) -> String {
-        let sharded = self.sharded.map(|id| format!("-{id}")).unwrap_or_default();
+        let sharded = self.sharded.map_or_default(|id| format!("-{id}"));
         format!(
             "{}/{}-{}{sharded}",
             Scope::Group(self.name.clone()).prefix(self.cluster),

@@ -64,7 +64,7 @@ impl Selector {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ResolveError {
     /// The scope has no backup, or none in the given epoch.
-    #[error("the archive has no backup of {}{}", .0, .1.map(|epoch| format!(" in epoch {epoch}")).unwrap_or_default())]
+    #[error("the archive has no backup of {}{}", .0, .1.map_or_default(|epoch| format!(" in epoch {epoch}")))]
     NotFound(Scope, Option<u64>),
     /// No restorable range covers the target. Holds the nearest range.
     #[error("the archive does not cover {1} of {0}; the nearest range is {2}")]

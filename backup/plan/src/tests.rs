@@ -2,6 +2,7 @@
 
 use crate::*;
 use quorate_types::{GroupId, PluginDigest};
+use std::ops::RangeInclusive;
 
 fn id(cluster: u8, group: u64, epoch: u64) -> HistoryId {
     let cluster = [cluster; 16][..].try_into().unwrap();
@@ -205,7 +206,10 @@ fn base_backup_of_stale_state_does_not_make_pruned_entries_appear_lost() {
     let stale =
         HistoryPart::Base(BaseName { index: 37, time_ms: 370, end: 37, taken_ms: 500, state_bytes: 1 });
     assert_eq!(history(&[stale, base(42, 42), log(42, 43)]).missing_spans(), []);
-    assert_eq!(history(&[base(37, 37), base(42, 42), log(42, 43)]).missing_spans(), [38..=41]);
+    assert_eq!(
+        history(&[base(37, 37), base(42, 42), log(42, 43)]).missing_spans(),
+        [RangeInclusive::new(38, 41)]
+    );
 }
 
 #[test]

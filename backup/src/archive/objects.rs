@@ -203,7 +203,7 @@ const OUTAGE_STATUSES: [u16; 6] = [408, 429, 500, 502, 503, 504];
 const STORE_WITHOUT_TLS: &str = "InvalidContentType";
 
 pub(super) fn store_error(action: &str, subject: impl Display, error: &StoreError) -> BackupError {
-    let text = error_chain(error).last().map(ToString::to_string).unwrap_or_default();
+    let text = error_chain(error).last().map_or_default(ToString::to_string);
     // A response body can echo the request, including its session token, so only the error code is kept.
     let summary = text.split(['<', '{', '\n']).next().unwrap_or_default();
     let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next()).unwrap_or_default();

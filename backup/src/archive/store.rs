@@ -96,6 +96,6 @@ async fn reconnect(
 }
 
 fn may_be_checksum_refusal(error: &StoreError) -> bool {
-    let text = error_chain(error).last().map(ToString::to_string).unwrap_or_default();
+    let text = error_chain(error).last().map_or_default(ToString::to_string);
     ["400 Bad Request", "501 Not Implemented"].iter().any(|status| text.contains(status))
 }

@@ -308,7 +308,7 @@ impl Restorer {
         let voters = self.voters(original, warnings);
         // A copy must not be pinned to the nodes that were reserved for its source.
         let is_copy = plan.name != history.id.name.logical();
-        let (nodes, witness_nodes) = self.requested_nodes(Some(original).filter(|_| !is_copy), warnings);
+        let (nodes, witness_nodes) = self.requested_nodes((!is_copy).then_some(original), warnings);
         let preferences = original.placement.clone().unwrap_or_default();
         let plugin = self.ensure_published(plugins, archive, plan, point, state, warnings).await?;
         let can_send = plugins.senders.contains(&summary.plugin);

@@ -69,7 +69,7 @@ impl Restorer {
             for (address, import) in &uploads {
                 restored.count_replicas(&require_group(import.finish(address).await?.group)?);
             }
-            let address = uploads.pop().map(|(address, _)| address).unwrap_or_default();
+            let address = uploads.pop().map_or_default(|(address, _)| address);
             group_import.uploaded_to = Some(address.clone());
             group_import.finish(&address).await
         };

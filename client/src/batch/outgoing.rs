@@ -121,8 +121,8 @@ impl MessageBuilder {
     ) {
         let sequence = self.sequence;
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1);
-        let traceparent = trace.map(ToString::to_string).unwrap_or_default();
-        let tracestate = trace.map(|trace| trace.state().to_owned()).unwrap_or_default();
+        let traceparent = trace.map_or_default(ToString::to_string);
+        let tracestate = trace.map_or_default(|trace| trace.state().to_owned());
         match command_or_query {
             CommandOrQuery::Submit(SubmitRequest { group, command, ticket, idempotency_key, route }) => {
                 let group = self.groups.number(group, &mut message.groups);

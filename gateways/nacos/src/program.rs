@@ -25,7 +25,6 @@ pub fn command(release: &'static str) -> clap::Command {
 }
 
 /// Parses the command line, runs the command and returns the exit code. `--version` prints `release`.
-#[must_use]
 pub fn main(release: &'static str) -> ExitCode {
     // Checked before parsing, because usage errors and logs quote arguments.
     if env::args_os().any(|argument| contains_token(&argument.to_string_lossy())) {

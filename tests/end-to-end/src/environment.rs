@@ -69,7 +69,7 @@ pub fn helm() -> Option<Command> {
 }
 
 fn optional_program(program: &str, variable: &str, version_flag: &str) -> Option<Command> {
-    let directory = env::var_os(variable).map(PathBuf::from).unwrap_or_default();
+    let directory = env::var_os(variable).map_or_default(PathBuf::from);
     let path = directory.join(program);
     match Command::new(&path).arg(version_flag).output() {
         Ok(output) if output.status.success() => Some(Command::new(path)),

@@ -35,7 +35,7 @@ const COMMANDS_UNTIL_COMPACTION_MAX: u64 = 2_000;
 /// Returns the reason in an error's `google.rpc.ErrorInfo`, or an empty string if there is none.
 #[must_use]
 pub fn reason_of(status: &Status) -> String {
-    status.get_details_error_info().map(|info| info.reason).unwrap_or_default()
+    status.get_details_error_info().map_or_default(|info| info.reason)
 }
 
 /// Returns the reply in `outcome` as text.

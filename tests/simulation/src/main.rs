@@ -166,7 +166,7 @@ fn planted(arguments: &Arguments) -> bool {
             Some((seeds, settings, outcome)) => {
                 let step = outcome.violation.as_ref().map_or(settings.steps, |violation| violation.step);
                 let reproduction = Settings { steps: step.min(settings.steps), ..settings.clone() }.command();
-                let invariant = result.invariant().map(|invariant| invariant.to_string()).unwrap_or_default();
+                let invariant = result.invariant().map_or_default(|invariant| invariant.to_string());
                 println!("{:<28} {seeds:>5}  {invariant:<34} {reproduction}", bug.name());
             }
             None => println!("{:<28}     -  NOT CAUGHT", bug.name()),

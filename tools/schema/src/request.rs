@@ -217,5 +217,5 @@ fn suggestion<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> String
     let scored =
         known.map(|known| label(known)).map(|known| (strsim::jaro(&name, &known.to_lowercase()), known));
     let best = scored.filter(|(score, _)| *score > SIMILARITY_MIN).max_by(|a, b| a.0.total_cmp(&b.0));
-    best.map(|(_, known)| format!("; did you mean {known}?")).unwrap_or_default()
+    best.map_or_default(|(_, known)| format!("; did you mean {known}?"))
 }

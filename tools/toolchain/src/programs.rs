@@ -46,7 +46,7 @@ pub(crate) fn run_with_input(command: &mut Command, input: &str) -> Result<(), S
 
 /// Returns the directories of the `PATH`.
 pub(crate) fn path_directories() -> Vec<PathBuf> {
-    env::var_os("PATH").map(|path| env::split_paths(&path).collect()).unwrap_or_default()
+    env::var_os("PATH").map_or_default(|path| env::split_paths(&path).collect())
 }
 
 /// Finds a program on the `PATH`.

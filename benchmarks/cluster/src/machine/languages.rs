@@ -58,6 +58,6 @@ pub(super) fn measure(rounds: u32) -> Table {
 }
 
 pub(super) fn plugin_file_exists(file: &str) -> bool {
-    let directory = std::env::var_os("QUORATE_PLUGINS").map(std::path::PathBuf::from).unwrap_or_default();
+    let directory = std::env::var_os("QUORATE_PLUGINS").map_or_default(std::path::PathBuf::from);
     directory.join(file).exists()
 }

@@ -159,7 +159,7 @@ impl BusyTenant {
         for (index, group) in groups.iter().cycle().take(groups.len() * callers).enumerate() {
             let (client, group, completed) = (self.client.clone(), group.clone(), work.completed.clone());
             let calls = async move {
-                for number in 0.. {
+                for number in 0..usize::MAX {
                     call(client.clone(), group.clone(), index + number).await;
                     completed.fetch_add(1, Ordering::Relaxed);
                 }

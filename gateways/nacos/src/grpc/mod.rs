@@ -99,8 +99,8 @@ fn connection<Message>(request: &tonic::Request<Message>) -> Result<Arc<Connecti
 
 /// Decodes a payload into its type name and JSON fields.
 pub(crate) fn decode_payload(payload: &Payload) -> Result<(&str, Value), Refusal> {
-    let name = payload.metadata.as_ref().map(|metadata| metadata.r#type.as_str()).unwrap_or_default();
-    let body = payload.body.as_ref().map(|body| &body.value[..]).unwrap_or_default();
+    let name = payload.metadata.as_ref().map_or_default(|metadata| metadata.r#type.as_str());
+    let body = payload.body.as_ref().map_or_default(|body| &body.value[..]);
     let fields = if body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(body) };
     let fields = fields
         .map_err(|error| RefusalKind::Invalid.with_message(format!("failed to parse {name}: {error}")))?;

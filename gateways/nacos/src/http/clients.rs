@@ -129,7 +129,7 @@ impl HttpRequest<'_> {
             json!({
                 "revision": version.revision,
                 "md5": version.md5,
-                "grayName": version.gray.as_ref().map(ToString::to_string).unwrap_or_default(),
+                "grayName": version.gray.as_ref().map_or_default(ToString::to_string),
                 "publishTime": version.published_ms,
                 "clientCount": version.clients,
                 "partial": version.partial,

@@ -184,7 +184,7 @@ impl HttpRequest<'_> {
         let config = &entry.head.config;
         let configs = self.gateway.configs.for_namespace(&config.namespace);
         let found = configs.history_entry(&*self.identity().await?, config, entry.id).await?;
-        Ok(history_entry_json(entry, &found.map(|(_, content)| content).unwrap_or_default()))
+        Ok(history_entry_json(entry, &found.map_or_default(|(_, content)| content)))
     }
 
     pub(crate) async fn history(&self) -> Result<Reply, Refusal> {

@@ -51,7 +51,7 @@ impl Naming {
             .selector
             .as_ref()
             .and_then(|_| known.labels.get(&(service.namespace.clone(), ip.to_owned())).cloned());
-        Some(ConsumerView { view, labels: labels.map(Arc::unwrap_or_clone).unwrap_or_default() })
+        Some(ConsumerView { view, labels: labels.map_or_default(Arc::unwrap_or_clone) })
     }
 
     fn services_with_selector(&self) -> Vec<ServiceName> {

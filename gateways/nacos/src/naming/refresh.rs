@@ -101,7 +101,7 @@ impl Naming {
                     batches.extend([left.to_vec(), right.to_vec()]);
                 }
                 Err(refusal) => {
-                    let first = names.first().map(|service| service.name.as_str()).unwrap_or_default();
+                    let first = names.first().map_or_default(|service| service.name.as_str());
                     tracing::warn!(first, "failed to read changed services: {refusal}");
                     let retry_at = Instant::now() + RETRY_DELAY;
                     let mut due = self.refresh_due.lock();

@@ -85,7 +85,7 @@ pub(super) async fn run(
         rows.iter().map(|(name, limit, used)| (*name, json!({ "limit": limit, "used": used }))).collect();
     let rows = rows.map(|(name, limit, used)| {
         let limit = limit.map_or_else(|| UNLIMITED.to_owned(), |limit| limit.to_string());
-        [name.to_owned(), limit, used.map(|used| used.to_string()).unwrap_or_default()]
+        [name.to_owned(), limit, used.map_or_default(|used| used.to_string())]
     });
     Ok(Report::table(["RESOURCE", "LIMIT", "USED"], rows, json))
 }

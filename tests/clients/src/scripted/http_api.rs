@@ -238,7 +238,7 @@ fn server_sent_event(message: Watched) -> Bytes {
         Watched::Missed(missed) => ("missed", "EventsMissed", missed.encode_to_vec(), None),
         Watched::Progress(mark) => ("progress", "WatchProgress", mark.encode_to_vec(), Some(mark.cursor)),
     };
-    let id = cursor.map(|cursor| format!("id: {cursor}\n")).unwrap_or_default();
+    let id = cursor.map_or_default(|cursor| format!("id: {cursor}\n"));
     format!("event: {name}\n{id}data: {}\n\n: keep-alive\n\n", to_json(message_type, &data)).into()
 }
 

@@ -294,10 +294,10 @@ impl Drop for MixedRun {
         if thread::panicking() {
             eprintln!("seed {} failed after these actions:\n{}", self.seed, self.log.take().join("\n"));
             eprintln!("repeat it with `cargo xtask endurance mixed --seed {} --seeds 1`", self.seed);
-            let gateway = self.payments.gateway.take().map(|gateway| gateway.log()).unwrap_or_default();
+            let gateway = self.payments.gateway.take().map_or_default(|gateway| gateway.log());
             eprintln!("the gateway's log:\n{gateway}");
             // This comes last, because CI truncates long output.
-            let backups = self.backup_service.take().map(|service| service.log()).unwrap_or_default();
+            let backups = self.backup_service.take().map_or_default(|service| service.log());
             eprintln!("the backup service's log:\n{backups}");
         }
     }

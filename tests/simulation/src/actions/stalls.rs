@@ -64,7 +64,7 @@ impl Simulation {
     fn others_could_lead(&mut self, leader: NodeId, group: GroupId) -> bool {
         let Some(local) = self.local_replica(leader, group) else { return false };
         let configuration = local.applied().configuration.clone();
-        let clocks = self.running(leader).map(|running| running.clock_report.clone()).unwrap_or_default();
+        let clocks = self.running(leader).map_or_default(|running| running.clock_report.clone());
         let voters = configuration.members.iter().filter(|member| member.role.is_voting()).count();
         let may_lead = configuration.members.iter().any(|member| {
             member.role == MemberRole::Voter

@@ -169,8 +169,7 @@ impl Checks {
             {
                 reference.last_probe_index = Some(index);
             }
-            let mut retention =
-                reference.at(index - 1).map(|previous| previous.retention.clone()).unwrap_or_default();
+            let mut retention = reference.at(index - 1).map_or_default(|previous| previous.retention.clone());
             // A deliberately planted bug may have changed the entry's body on its way to the replica, so
             // prefer the committed body.
             let committed = checks.committed.body(index).unwrap_or(body);

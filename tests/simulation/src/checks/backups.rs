@@ -95,8 +95,7 @@ impl Checks {
             self.groups.get(&group)?.reference.in_any_epoch(LogPoint { index, term })
         });
         let retention = source
-            .map(|source| source.retention.clone())
-            .unwrap_or_default()
+            .map_or_default(|source| source.retention.clone())
             .imported(point.index, state.with_consumers);
         let version = find_by_digest(group.initial_plugin).map_or(0, |(_, version)| version);
         let checks = self.groups.entry(group.id).or_default();

@@ -463,7 +463,7 @@ impl Simulation {
             Some((local.applied().index, running))
         });
         let newest = catalogs.max_by_key(|(index, _)| *index);
-        newest.map(|(_, running)| running.catalog.state()).unwrap_or_default()
+        newest.map_or_default(|(_, running)| running.catalog.state())
     }
 
     /// Returns the nodes on which a replica of the group runs.

@@ -205,7 +205,7 @@ impl Simulation {
     }
 
     pub(crate) fn node_catalog(&mut self, id: NodeId) -> Arc<CatalogState> {
-        self.running(id).map(|running| running.catalog.state()).unwrap_or_default()
+        self.running(id).map_or_default(|running| running.catalog.state())
     }
 
     pub(crate) fn status(&mut self, id: NodeId, group: GroupId) -> Option<ReplicaStatus> {

@@ -116,7 +116,7 @@ impl Simulation {
         bytes_max: usize,
     ) -> Vec<LogEntry> {
         let (first, last) = indexes.into_inner();
-        self.nodes[&id].disk.log(group).map(|log| lock(log).read(first, last, bytes_max)).unwrap_or_default()
+        self.nodes[&id].disk.log(group).map_or_default(|log| lock(log).read(first, last, bytes_max))
     }
 
     /// Writes the first snapshot of an import, and returns its point. Returns `None` if the node is not ready.

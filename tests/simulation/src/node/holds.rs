@@ -110,7 +110,7 @@ impl Simulation {
     /// Returns the node's held logs, except for those of replicas that are loading a snapshot, which replaces
     /// their log.
     fn held_logs(&mut self, id: NodeId) -> Vec<(GroupId, u64)> {
-        let mut held = self.running(id).map(|running| running.raft_workers.held_logs()).unwrap_or_default();
+        let mut held = self.running(id).map_or_default(|running| running.raft_workers.held_logs());
         held.retain(|(group, _)| {
             self.status(id, *group).is_some_and(|status| status.applied >= status.truncated.index)
         });

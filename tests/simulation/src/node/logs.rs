@@ -171,7 +171,7 @@ impl Simulation {
         let fails = self.faults.is_enabled(FaultKind::Disk)
             && self.random.disk.chance(self.faults.disk_errors_per_mille);
         let log = self.node(id).disk.log(group);
-        let mut entries = log.map(|log| lock(log).read(first, last, bytes_max)).unwrap_or_default();
+        let mut entries = log.map_or_default(|log| lock(log).read(first, last, bytes_max));
         if fails {
             self.record_disk_error(id, group);
             entries.clear();

@@ -130,7 +130,7 @@ impl Counter {
     }
 
     fn read(state: &Overlay, key_position: &Bytes) -> Self {
-        state.get(key_position).expect("the store is readable").map(Self::decode).unwrap_or_default()
+        state.get(key_position).expect("the store is readable").map_or_default(Self::decode)
     }
 
     fn write(self, state: &mut Overlay, key_position: Bytes) {
@@ -345,7 +345,7 @@ impl Instance for Counters {
             Some(memory) => memory.get(&key_position).expect("memory is readable"),
             None => store.get(&key_position)?,
         };
-        let count = value.map(Counter::decode).unwrap_or_default().count;
+        let count = value.map_or_default(Counter::decode).count;
         let caller = self.caller.take().filter(|_| request.starts_with(b"personal"));
         let text =
             caller.map_or_else(|| count.to_string(), |caller| format!("{count} for {}", caller.name()));

@@ -251,7 +251,7 @@ impl PythonModule {
         let names = field_names(record, "").into_iter().zip(field_names(record, reserved));
         let mut values = Vec::new();
         for (field, (attribute, parameter)) in record.fields.iter().zip(names) {
-            let default = self.default_value(field).map(|value| format!(" = {value}")).unwrap_or_default();
+            let default = self.default_value(field).map_or_default(|value| format!(" = {value}"));
             parameters.push(format!("{parameter}: {}{default}", self.field_hint(field)));
             values.push(format!("{attribute}={parameter}"));
         }

@@ -144,7 +144,7 @@ impl<'a> Clients<'a> {
                 None if self.random.one_in(4) => None,
                 None => self.facts.pick(group, &mut self.random),
             };
-            let facts = focus.as_ref().map(|focus| self.facts.about(focus)).unwrap_or_default();
+            let facts = focus.as_ref().map_or_default(|focus| self.facts.about(focus));
             if batch.calls.is_empty() {
                 let role = scenario.caller.as_ref().map(Caller::role);
                 let is_for_user = allows(method, Some(Caller::USER_ROLE))

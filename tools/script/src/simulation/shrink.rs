@@ -130,7 +130,7 @@ impl Shrinker<'_> {
 
     fn simplify_steps(&mut self) -> Result<(), SimulationError> {
         for index in (0..self.steps.len()).rev() {
-            for replacement in self.steps.get(index).map(simpler_forms).unwrap_or_default() {
+            for replacement in self.steps.get(index).map_or_default(simpler_forms) {
                 if self.try_replace(index, 1, &replacement)? {
                     break;
                 }

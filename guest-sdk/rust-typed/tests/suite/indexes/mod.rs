@@ -1,7 +1,5 @@
 //! Tests of secondary indexes.
 
-#![expect(clippy::unwrap_used, reason = "a panic in a helper fails the test")]
-
 mod builds;
 mod definitions;
 mod lookups;

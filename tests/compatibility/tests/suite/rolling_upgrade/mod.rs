@@ -1,8 +1,6 @@
 //! Rolling upgrades of real clusters from earlier releases, under load.
 
 #![expect(clippy::print_stdout, reason = "the output is the demo")]
-#![expect(clippy::unwrap_used, reason = "the helpers are part of the test")]
-
 mod application;
 mod demo;
 mod features;

@@ -13,7 +13,7 @@ async fn run_tutorial(language: &str, heading: &str) {
     let name = format!("me/drinks-{language}");
     wait::until("all nodes show their replicas", async || {
         let group = cluster.quorate(&["group", "describe", &name, "--output", "json"]).json();
-        let replicas = group["replicas"].as_array().map(Vec::len).unwrap_or_default();
+        let replicas = group["replicas"].as_array().map_or_default(Vec::len);
         if replicas == cluster.addresses().len() { Ok(()) } else { Err(group.to_string()) }
     })
     .await;

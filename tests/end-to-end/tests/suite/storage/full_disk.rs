@@ -136,7 +136,7 @@ async fn full_disk_is_reported_and_node_recovers_when_space_frees() {
     wait::until("another node reports the victim's failure", || async {
         let listed = cluster.node_clients()[0].1.list_nodes().await.map_err(|error| error.message)?;
         let victim = listed.nodes.into_iter().find(|node| node.id == VICTIM);
-        let reason = victim.and_then(|node| node.failure).map(|failure| failure.reason).unwrap_or_default();
+        let reason = victim.and_then(|node| node.failure).map_or_default(|failure| failure.reason);
         if reason == reason::STORAGE_FULL {
             Ok(())
         } else {

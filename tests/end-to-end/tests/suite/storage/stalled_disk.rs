@@ -10,9 +10,9 @@ const VICTIM: u64 = 3;
 /// Returns the victim's failure reason as another node reports it, or an empty string if there is none.
 async fn victim_failure_reason(cluster: &Cluster) -> String {
     let (_, client) = &cluster.node_clients()[0];
-    let nodes = client.list_nodes().await.map(|listed| listed.nodes).unwrap_or_default();
+    let nodes = client.list_nodes().await.map_or_default(|listed| listed.nodes);
     let victim = nodes.into_iter().find(|node| node.id == VICTIM);
-    victim.and_then(|node| node.failure).map(|failure| failure.reason).unwrap_or_default()
+    victim.and_then(|node| node.failure).map_or_default(|failure| failure.reason)
 }
 
 async fn readiness(cluster: &Cluster) -> u16 {

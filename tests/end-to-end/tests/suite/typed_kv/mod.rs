@@ -1,7 +1,5 @@
 //! Tests of the typed `kv` and lock clients, across splits and merges.
 
-#![expect(clippy::unwrap_used, reason = "the cases are parts of one test")]
-
 mod demo;
 mod keys;
 mod locks;

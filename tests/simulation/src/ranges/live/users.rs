@@ -45,7 +45,7 @@ impl Login {
 
 /// Returns the text that identifies a command in the model. Different users send equal commands.
 pub(in crate::ranges) fn attributed(command: &[u8], caller: Option<&Caller>) -> Bytes {
-    let suffix = caller.map(|caller| format!(" by {}", caller.name())).unwrap_or_default();
+    let suffix = caller.map_or_default(|caller| format!(" by {}", caller.name()));
     [command, suffix.as_bytes()].concat().into()
 }
 

@@ -101,7 +101,7 @@ impl Simulation {
     }
 
     fn check_cuts(&mut self, banks: &BTreeMap<GroupId, Bank>, cuts: &BTreeMap<String, Cut>) -> CheckResult {
-        let partitioning = self.ranges.sharded().map(|sharded| sharded.partitioning).unwrap_or_default();
+        let partitioning = self.ranges.sharded().map_or_default(|sharded| sharded.partitioning);
         for key in (0..KEYS).map(account_key) {
             let position = partitioning.position(key.as_bytes());
             let owners =

@@ -185,8 +185,7 @@ impl Model {
     ) -> CheckResult {
         let entry = (group, point.index);
         for (command, call) in commands.iter().zip(calls) {
-            let account =
-                (bank, command.routing().route().map(|route| route.key.clone()).unwrap_or_default());
+            let account = (bank, command.routing().route().map_or_default(|route| route.key.clone()));
             if matches!(call.outcome, Outcome::Reply(_)) {
                 self.changes.entry(account.clone()).or_default().push(entry);
             }

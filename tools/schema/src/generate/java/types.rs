@@ -72,7 +72,7 @@ impl RecordComponent<'_> {
     }
 
     fn documentation(&self) -> Option<String> {
-        let description = self.field.description.as_deref().map(escape_javadoc).unwrap_or_default();
+        let description = self.field.description.as_deref().map_or_default(escape_javadoc);
         let text = format!("{description} {}", if self.field.optional { "Null if absent." } else { "" });
         (!text.trim().is_empty()).then(|| format!("@param {} {}", self.name, text.trim()))
     }

@@ -64,7 +64,7 @@ fn render_rejections(writer: &Writer) -> String {
     for rejection in &writer.0.rejections {
         let variant = scope.claim(&pascal_case(&rejection.code));
         let data = rejection.data.as_ref().filter(|ty| ty.shape != Shape::Null);
-        let data = data.map(|ty| format!("({})", writer.type_name(ty, false))).unwrap_or_default();
+        let data = data.map_or_default(|ty| format!("({})", writer.type_name(ty, false)));
         variants += &doc(&rejection.description, "    ");
         variants += &format!("{}    {variant}{data},\n", rename_attribute(&variant, &rejection.code));
     }
