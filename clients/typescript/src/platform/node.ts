@@ -24,7 +24,7 @@ export function createHttp({ ca, useProxy, batch }: HttpSettings): Http {
   const connect = { timeout: CONNECT_TIMEOUT_MS, ...(pem !== undefined && { ca: pem }) };
   // With HTTP/2, closing a WebSocket's connection would end the requests that share it.
   const settings = { connect, requestTls: connect, allowH2: false, headersTimeout: 0, bodyTimeout: 0 };
-  const agent = useProxy ? new EnvHttpProxyAgent(settings) : new Agent(settings);
+  const agent = useProxy ? new EnvHttpProxyAgent({ ...settings, proxyTunnel: true }) : new Agent(settings);
   // Streams would bypass the proxy.
   const batches = batch && !useProxy ? new BatchTransport(pem) : undefined;
   return {
