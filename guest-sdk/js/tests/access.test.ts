@@ -43,7 +43,7 @@ test("only a user has an issuer, a subject and claims", () => {
 });
 
 test("an invalid access is a mistake in the definition", () => {
-  for (const access of [[], "user", ["users"], null] as never[]) {
+  for (const access of [[], "user", ["users"], null] as unknown as ["user"][]) {
     assert.throws(() => new Harness(machine({}).query("a", { access }, () => undefined)), /non-empty array/);
   }
 });

@@ -163,6 +163,7 @@ test("a generated stub handles recursion, unions and inherited names", () => {
   const json = '{"constructor":{"__proto__":"1"},"next":{"next":["1970-01-01T00:00:00.000Z"]}}';
   assert.equal(fromBytes(echo(tree).command), `{"method":"echo","args":${json}}`);
   assert.deepEqual(echo["~replies"].decode(toBytes(json)), tree);
+  // eslint-disable-next-line @typescript-eslint/no-base-to-string -- The field only shares a name with Object's.
   assert.throws(() => echo({ constructor: { a: 1 } }), /echo: constructor\.a: expected a bigint/);
 });
 

@@ -1,23 +1,17 @@
 // Messages, with a fake host. The conformance suite runs a store machine as a component.
 
 import assert from "node:assert/strict";
-import { register } from "node:module";
 import { test } from "node:test";
 import type { Answer } from "../quorate/messages.ts";
+import { fakeHost } from "./fake-host.ts";
 
-const moduleUrl = (source: string) => `data:text/javascript,${encodeURIComponent(source)}`;
-
-const HOST = moduleUrl(`
+const host = await fakeHost(`
   export const sent = [];
   export const send = (...fields) => sent.push(fields);
   export const log = () => {};
   export const getRandomBytes = (length) => new Uint8Array(Number(length));
 `);
-register(
-  moduleUrl(`export const resolve = (specifier, context, next) =>
-    /^(quorate|wasi):/.test(specifier) ? { url: "${HOST}", shortCircuit: true } : next(specifier, context);`),
-);
-const { sent } = (await import(HOST)) as { sent: unknown[] };
+const { sent } = host as { sent: unknown[] };
 const { send } = await import("../quorate/messages.ts");
 const { bytes, memoryMachine, Rejection } = await import("../quorate/memory.js");
 

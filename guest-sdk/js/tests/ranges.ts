@@ -1,20 +1,18 @@
 // A range of a sharded group in memory, which runs the typed SDK's real `release` and `adopt`.
 
-import { register } from "node:module";
 import { type Binary, fromBytes, toBytes } from "../quorate/typed/binary.ts";
 import { Store } from "../quorate/typed/host.ts";
 import { MemoryHost } from "../quorate/typed/memory-host.ts";
 import { compile } from "../quorate/typed/plugin.ts";
 import { Runtime } from "../quorate/typed/runtime.ts";
+import { fakeHost } from "./fake-host.ts";
 
 interface Resharding {
   release(timeMs: number, floor: Uint8Array, size: number): Uint8Array;
   adopt(timeMs: number): void;
 }
 
-const moduleUrl = (source: string) => `data:text/javascript,${encodeURIComponent(source)}`;
-
-const HOST = moduleUrl(`
+const host = await fakeHost(`
   const chunks = [];
   export const current = {};
   export const log = console.error;
@@ -28,11 +26,7 @@ const HOST = moduleUrl(`
     for (let pairs; (pairs = scan(start, end, 1000, false)).length; ) pairs.forEach(({ key }) => current.store.delete(key));
   }
 `);
-register(
-  moduleUrl(`export const resolve = (specifier, context, next) =>
-    /^(quorate|wasi):/.test(specifier) ? { url: "${HOST}", shortCircuit: true } : next(specifier, context);`),
-);
-const { current } = (await import(HOST)) as { current: { store: unknown } };
+const { current } = host as { current: { store: unknown } };
 const { resharding } = await import("../quorate/typed/resharding.ts");
 
 export class TestRange {

@@ -1,8 +1,8 @@
 // Calls a memory machine's exports with a fake host, because a component is slow to compile.
 
 import assert from "node:assert/strict";
-import { register } from "node:module";
 import { test } from "node:test";
+import { fakeHost } from "./fake-host.ts";
 
 interface Component {
   machine: {
@@ -17,11 +17,7 @@ interface Component {
 
 const EMPTY = new Uint8Array();
 
-function moduleUrl(source: string): string {
-  return `data:text/javascript,${encodeURIComponent(source)}`;
-}
-
-const HOST = moduleUrl(`
+const host = await fakeHost(`
   const chunks = [];
   export const request = {};
   export const log = console.error;
@@ -31,13 +27,9 @@ const HOST = moduleUrl(`
   export const read = () => chunks.shift() ?? new Uint8Array();
   export const getRandomBytes = (length) => new Uint8Array(Number(length));
 `);
-register(
-  moduleUrl(`export const resolve = (specifier, context, next) =>
-    /^(quorate|wasi):/.test(specifier) ? { url: "${HOST}", shortCircuit: true } : next(specifier, context);`),
-);
 
 test("a memory machine reshards", async () => {
-  const { request } = (await import(HOST)) as { request: { key: Uint8Array } };
+  const { request } = host as { request: { key: Uint8Array } };
   const { machine, resharding } = (await import("./registers.ts")) as Component;
   const [low, high] = [Uint8Array.of(1), Uint8Array.of(0xff)];
   const values = (): Uint8Array[] =>

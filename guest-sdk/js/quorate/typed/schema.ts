@@ -65,7 +65,7 @@ export function isPlainObject(value: unknown): value is Record<string, unknown> 
 }
 
 export function isStandard(schema: Schema): schema is StandardSchema {
-  return "~standard" in Object(schema);
+  return "~standard" in (Object(schema) as object);
 }
 
 export const unchanged: Convert = (value) => value;

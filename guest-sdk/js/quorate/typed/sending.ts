@@ -34,6 +34,7 @@ export function sending({ methods }: Plugin, host: Host, current: { routingKey: 
 
   function origin(): Uint8Array {
     const key = current.routingKey;
+    // eslint-disable-next-line @typescript-eslint/no-unsafe-never -- `isPlainText` also rejects some strings.
     return key ? toBytes(isPlainText(key) ? key : toUtf8(key)) : NO_BYTES;
   }
 

@@ -43,7 +43,7 @@ export function isStructural(schema: StandardSchema, outer: unknown[] = []): boo
 
 function children({ _zod: { def, innerType } }: ZodSchema): ZodSchema[] {
   const parts: unknown[] = [innerType, Object.values(def.shape ?? {}), ...Object.values(def)].flat();
-  return parts.filter((part): part is ZodSchema => "~standard" in Object(part));
+  return parts.filter((part): part is ZodSchema => "~standard" in (Object(part) as object));
 }
 
 const DEFAULT_TYPES = ["default", "prefault", "catch"];
