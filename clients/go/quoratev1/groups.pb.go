@@ -29,12 +29,14 @@ const (
 	RowProblemKind_ROW_PROBLEM_KIND_UNSPECIFIED RowProblemKind = 0
 	// Reading the row would trap.
 	RowProblemKind_ROW_PROBLEM_KIND_MISFIT RowProblemKind = 1
-	// The version has no such table, or its migration erases a field from all of its rows.
+	// The version has no such table.
 	RowProblemKind_ROW_PROBLEM_KIND_LEFT_BEHIND RowProblemKind = 2
 	// The row lacks an indexed field that has a default, so the index would omit it.
 	RowProblemKind_ROW_PROBLEM_KIND_UNINDEXED RowProblemKind = 3
 	// The version would drop a field when it writes the row again.
 	RowProblemKind_ROW_PROBLEM_KIND_UNKNOWN_FIELD RowProblemKind = 4
+	// The migration erases a field that both versions declare from all rows of the table in this range.
+	RowProblemKind_ROW_PROBLEM_KIND_ERASED_FIELD RowProblemKind = 5
 )
 
 // Enum value maps for RowProblemKind.
@@ -45,6 +47,7 @@ var (
 		2: "ROW_PROBLEM_KIND_LEFT_BEHIND",
 		3: "ROW_PROBLEM_KIND_UNINDEXED",
 		4: "ROW_PROBLEM_KIND_UNKNOWN_FIELD",
+		5: "ROW_PROBLEM_KIND_ERASED_FIELD",
 	}
 	RowProblemKind_value = map[string]int32{
 		"ROW_PROBLEM_KIND_UNSPECIFIED":   0,
@@ -52,6 +55,7 @@ var (
 		"ROW_PROBLEM_KIND_LEFT_BEHIND":   2,
 		"ROW_PROBLEM_KIND_UNINDEXED":     3,
 		"ROW_PROBLEM_KIND_UNKNOWN_FIELD": 4,
+		"ROW_PROBLEM_KIND_ERASED_FIELD":  5,
 	}
 )
 
@@ -5794,13 +5798,14 @@ const file_quorate_v1_groups_proto_rawDesc = "" +
 	"\n" +
 	"LeaderSeen\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\x04R\x04node*\xb5\x01\n" +
+	"\x04node\x18\x02 \x01(\x04R\x04node*\xd8\x01\n" +
 	"\x0eRowProblemKind\x12 \n" +
 	"\x1cROW_PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17ROW_PROBLEM_KIND_MISFIT\x10\x01\x12 \n" +
 	"\x1cROW_PROBLEM_KIND_LEFT_BEHIND\x10\x02\x12\x1e\n" +
 	"\x1aROW_PROBLEM_KIND_UNINDEXED\x10\x03\x12\"\n" +
-	"\x1eROW_PROBLEM_KIND_UNKNOWN_FIELD\x10\x04*]\n" +
+	"\x1eROW_PROBLEM_KIND_UNKNOWN_FIELD\x10\x04\x12!\n" +
+	"\x1dROW_PROBLEM_KIND_ERASED_FIELD\x10\x05*]\n" +
 	"\n" +
 	"GroupPhase\x12\x1b\n" +
 	"\x17GROUP_PHASE_UNSPECIFIED\x10\x00\x12\x19\n" +

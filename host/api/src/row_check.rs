@@ -72,7 +72,9 @@ fn read(
         }
         keys.start = check.resume_after(last).into();
     };
-    let (rows, problems) = check.finish();
+    let (rows, mut problems) = check.finish();
+    // A row that was not read may have kept the field.
+    problems.retain(|problem| !stopped || problem.kind != RowProblemKind::ErasedField);
     let problems = problems.into_iter().take(PROBLEMS_MAX).map(to_wire).collect();
     Ok(v1::CheckRowsResponse { rows, problems, stopped, ..Default::default() })
 }
@@ -83,6 +85,7 @@ fn to_wire(RowProblem { kind, table, rows, row, path, message }: RowProblem) -> 
         RowProblemKind::LeftBehind => v1::RowProblemKind::LeftBehind,
         RowProblemKind::Unindexed => v1::RowProblemKind::Unindexed,
         RowProblemKind::UnknownField => v1::RowProblemKind::UnknownField,
+        RowProblemKind::ErasedField => v1::RowProblemKind::ErasedField,
     };
     v1::RowProblem { kind: kind.into(), table, rows, row, path, message }
 }

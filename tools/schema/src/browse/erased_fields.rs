@@ -39,6 +39,9 @@ impl<'a> ErasedFields<'a> {
         }
         let migrated = serde_json::from_slice(migrated).unwrap_or_default();
         self.0.retain(|erased| !has_value(&migrated, erased.field));
+        if self.0.is_empty() {
+            return Ok(());
+        }
         let stored = serde_json::from_slice(&stored()?.unwrap_or_default()).unwrap_or_default();
         for erased in self.0.iter_mut().filter(|erased| has_value(&stored, erased.field)) {
             if erased.rows == 0 {

@@ -27,12 +27,14 @@ const KEY_CHARS_MAX: usize = 100;
 pub enum RowProblemKind {
     /// Reading the row would trap.
     Misfit,
-    /// The new version has no such table, or the migration erases a field from all of its rows.
+    /// The new version has no such table.
     LeftBehind,
     /// The row lacks an indexed field that has a default, so reads would show a value that the index omits.
     Unindexed,
     /// The new version would drop a field when it writes the row again.
     UnknownField,
+    /// The migration erases a field that both versions declare from all rows that were checked.
+    ErasedField,
 }
 
 /// The rows of one table that have one kind of problem. Its text is safe to print to a terminal.
@@ -142,10 +144,10 @@ impl<'a> RowCheck<'a> {
     pub fn finish(mut self) -> (u64, Vec<RowProblem>) {
         for (name, fields) in self.erased {
             let Some(Erased { field, rows, first_row: row }) = fields.first() else { continue };
-            let (kind, table) = (RowProblemKind::LeftBehind, String::from_utf8_lossy(name).into());
+            let (kind, table) = (RowProblemKind::ErasedField, String::from_utf8_lossy(name).into());
             let path = format!("row{}", field_path(&field.name));
             let message =
-                "has a value, but no migrated row has one; does the migration's old type lack it?".into();
+                "has a value, but no migrated row of its range has one; does the migration's old type lack it?".into();
             self.problems.insert((name.to_vec(), kind), RowProblem { kind, table, rows, row, path, message });
         }
         (self.rows, self.problems.into_values().collect())

@@ -17,6 +17,7 @@ class RowProblemKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ROW_PROBLEM_KIND_LEFT_BEHIND: _ClassVar[RowProblemKind]
     ROW_PROBLEM_KIND_UNINDEXED: _ClassVar[RowProblemKind]
     ROW_PROBLEM_KIND_UNKNOWN_FIELD: _ClassVar[RowProblemKind]
+    ROW_PROBLEM_KIND_ERASED_FIELD: _ClassVar[RowProblemKind]
 
 class GroupPhase(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -57,6 +58,7 @@ ROW_PROBLEM_KIND_MISFIT: RowProblemKind
 ROW_PROBLEM_KIND_LEFT_BEHIND: RowProblemKind
 ROW_PROBLEM_KIND_UNINDEXED: RowProblemKind
 ROW_PROBLEM_KIND_UNKNOWN_FIELD: RowProblemKind
+ROW_PROBLEM_KIND_ERASED_FIELD: RowProblemKind
 GROUP_PHASE_UNSPECIFIED: GroupPhase
 GROUP_PHASE_IMPORTING: GroupPhase
 GROUP_PHASE_DELETED: GroupPhase

@@ -320,16 +320,19 @@ impl DevPlugin {
 
     /// Returns warnings about the stored rows. Refuses a migration that misses some, because it runs only once.
     async fn check_rows(&self, client: &Client, plan: &GroupPlan) -> Result<Vec<String>, Failure> {
+        let remedy = |first: &str| format!("{first}, or {}", self.reset_remedy(&plan.name.to_string()));
         let findings = match rows::check(client, &plan.name, &plan.plugin).await {
             Ok(findings) => findings.unwrap_or_default(),
             // The upgrade reports it.
             Err(failure) if failure.reason == reason::UPGRADE_REFUSED => return Ok(Vec::new()),
-            Err(failure) => return Ok(vec![format!("the rows were not checked: {}", failure.message)]),
+            Err(failure) => {
+                return Err(rows::unchecked(&plan.name, failure.message).remedy(remedy("save again")));
+            }
         };
         findings.judge(&plan.name, &plan.plugin, Occasion::Upgrade).map_err(|failure| {
             let first =
                 if failure.reason == reason::UPGRADE_DIFFERS { rows::MIGRATION_REMEDY } else { "save again" };
-            failure.remedy(format!("{first}, or {}", self.reset_remedy(&plan.name.to_string())))
+            failure.remedy(remedy(first))
         })
     }
 

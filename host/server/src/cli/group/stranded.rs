@@ -62,8 +62,10 @@ pub(super) async fn check(
         }
         Err(failure) if is_reported_later(&failure) => {}
         Err(failure) => {
-            let next = compatibility::candidate(client, name, &plugin).await.unwrap_or_default();
-            if next.is_some_and(|next| running.iter().any(|old| old.state_version != next.state_version)) {
+            let migrates =
+                |next: Description| running.iter().any(|old| old.state_version != next.state_version);
+            let next = compatibility::candidate(client, name, &plugin).await;
+            if next.map_or(occasion == Occasion::Upgrade, |next| next.is_some_and(migrates)) {
                 return Err(rows::unchecked(name, failure.message));
             }
             warn_unchecked("rows", &failure);

@@ -44,14 +44,14 @@ pub(crate) async fn check(
     group: &GroupName,
     plugin: &str,
 ) -> Result<Option<RowFindings>, Failure> {
-    let (mut findings, mut client) = (RowFindings::default(), client.clone());
-    for range in range_names(&client, group).await? {
+    let mut findings = RowFindings::default();
+    for range in range_names(client, group).await? {
         let mut checked = client.check_rows(&range, plugin).await;
         // Only a range that needs the time gets it, so that one without a leader fails within `--timeout`.
         if ran_out_of_time(&checked) {
             note(&format!("still checking the rows of {range}"));
-            client = client.with_deadline(client.config().deadline.max(LONG_TIMEOUT));
-            checked = client.check_rows(&range, plugin).await;
+            let patient = client.with_deadline(client.config().deadline.max(LONG_TIMEOUT));
+            checked = patient.check_rows(&range, plugin).await;
         }
         let checked = match checked {
             Err(error) if error.reason == reason::NOT_FINALIZED => {
@@ -101,6 +101,8 @@ impl RowFindings {
         }
         let refuses = |problem: &&RowProblem| match problem.kind() {
             RowProblemKind::UnknownField => false,
+            // The migration may reset the field on purpose.
+            RowProblemKind::ErasedField => occasion == Occasion::Verification,
             RowProblemKind::Unindexed => true,
             RowProblemKind::LeftBehind => self.migrates || occasion == Occasion::Verification,
             _ => self.migrates || occasion != Occasion::Upgrade,
