@@ -13,7 +13,7 @@ use std::io::BufRead;
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The number of rows in which the header is sought, because a title may precede it.
 const HEADER_ROWS_MAX: usize = 10;
-const ESCAPED: &str = "has a backslash that may be a database's escape or NULL; export with `csv header`, or quote the cell to keep it as it is";
+const ESCAPED: &str = "has a backslash that may be a database's escape or NULL; export CSV with commas, or quote the cell to keep it as it is";
 
 pub(crate) fn read(
     input: impl BufRead,
@@ -138,7 +138,8 @@ fn find_header(sample: &[u8], options: &Options) -> Result<Header, InputError> {
                 record.iter().map(|cell| String::from_utf8_lossy(cell).into_owned()).collect();
             let trimmed: Vec<_> = names.iter().map(|name| name.trim()).collect();
             if wanted.iter().all(|name| !matches!(columns::find(&trimmed, name), Ok(None))) {
-                let quotes_all = quoted.len() == names.len();
+                let quotes_all =
+                    (0..names.len()).all(|index| names[index].is_empty() || quoted.contains(&index));
                 return Some(Header { line, separator, names, quotes_all });
             }
         }

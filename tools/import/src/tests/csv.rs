@@ -46,7 +46,7 @@ fn quoted_empty_cell_is_empty_text_unless_all_cells_are_quoted() {
     let header = "id,city,customerName,total,paid,code";
     assert!(row(header, r#""""#).ends_with(r#""paid":true,"code":""}]"#));
     assert!(row(header, "").ends_with(r#""paid":true}]"#));
-    assert!(row(&format!("\"{}\"", header.replace(',', r#"",""#)), r#""""#).ends_with(r#""paid":true}]"#));
+    assert!(row(&format!("\"{}\",", header.replace(',', r#"",""#)), r#""""#).ends_with(r#""paid":true}]"#));
 }
 
 #[test]
