@@ -227,7 +227,7 @@ impl Generator<'_> {
     fn repeat(&mut self) -> Result<(), SimulationError> {
         let Simulation { config, .. } = self.simulation;
         let cycle = self.run.latest_successful_calls(1 + self.random.below_usize(CYCLE_CALLS_MAX));
-        let waits = self.random.one_in(2);
+        let waits = !cycle.is_empty() && self.random.one_in(2);
         for _ in 0..CYCLE_ROUNDS_MAX {
             if let Some(wait_ms) = self.run.scenario.groups.next_timer_ms().filter(|_| waits) {
                 let wait_ms = wait_ms.saturating_add(3 * self.run.scenario.timer_delay_ms());

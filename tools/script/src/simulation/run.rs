@@ -91,7 +91,11 @@ impl<'a> Run<'a> {
     /// Returns up to `count` generated calls in their order, each as a step of its own.
     pub(super) fn latest_successful_calls(&self, count: usize) -> Vec<Value> {
         let steps = self.steps.iter().zip(&self.observations).skip(self.simulation.config.setup.len());
-        let calls = steps.filter_map(|(step, observations)| {
+        // Earlier calls may be forbidden to the current caller, or unknown to the current version.
+        let steps = Vec::from_iter(
+            steps.rev().take_while(|(step, _)| step.get("caller").is_none() && !is_upgrade(step)),
+        );
+        let calls = steps.into_iter().rev().filter_map(|(step, observations)| {
             let call = step.get("call")?;
             let calls = call.as_array().map_or(slice::from_ref(call), Vec::as_slice);
             let successful =
