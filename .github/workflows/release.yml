@@ -39,7 +39,7 @@ jobs:
         run: |
           apt-get update
           # conda-forge's Maven is older than the build requires, so it fetches the current one.
-          micromamba run -n tools mvn --batch-mode dependency:unpack -DoutputDirectory=/opt -DmarkersDirectory=/tmp \
+          PATH="$MAMBA_ROOT_PREFIX/envs/tools/bin:$PATH" mvn --batch-mode dependency:unpack -DoutputDirectory=/opt -DmarkersDirectory=/tmp \
             -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin
           printf '%s\n' "$MAMBA_ROOT_PREFIX/envs/tools/bin" /opt/apache-maven-3.10.3/bin >>"$GITHUB_PATH"
       - name: Build and verify the packages

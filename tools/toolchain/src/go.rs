@@ -78,7 +78,7 @@ impl Go {
             attempts,
             install_command: format!(
                 "apt-get install --no-install-recommends {} (1.{GO_MINOR_MIN} or newer, available since \
-                 Debian 13; otherwise see https://go.dev/dl)",
+                 Debian 13; a new plugin needs the current release from https://go.dev/dl)",
                 DEBIAN_PACKAGES.join(" ")
             ),
         })

@@ -30,7 +30,7 @@ type _Stream = grpc.aio.UnaryStreamCall[Any, pb.LiveQueryResponse]
 type _Started = tuple[_Stream, pb.LiveQueryResponse]
 
 # Whether a live query's last answer is current. It is `signed-out` without a token that nodes accept.
-type LiveState = Literal["connecting", "live", "reconnecting", "signed-out"]
+LiveState = Literal["connecting", "live", "reconnecting", "signed-out"]
 type StateCallback = Callable[[LiveState, QuorateError | None], object]
 
 # Retried only after an answer: a node may still count the previous stream, and the token source may recover.

@@ -10,8 +10,6 @@ from ._attempt import Attempt
 from ._cluster import Call
 from ._connection import Connection
 
-# A stream, and its first message.
-
 
 class Open[S: tuple[grpc.aio.Call, object]](Call[S]):
     """Keeps the stream and connection of the attempt that wins, and cancels the other streams."""

@@ -265,7 +265,7 @@ fn escape_javadoc(text: &str) -> String {
     comment_lines(&text).join(" ").trim().to_owned()
 }
 
-/// Escapes non-ASCII characters, because Java 17 reads source files in the platform's encoding.
+/// Escapes non-ASCII characters, because a build may read source files in another encoding than UTF-8.
 fn escape_non_ascii(source: &str) -> String {
     let mut escaped = String::with_capacity(source.len());
     for unit in source.encode_utf16() {
