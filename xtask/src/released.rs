@@ -89,19 +89,17 @@ fn build_server(commit: &str, directory: &Path) -> Result<()> {
 /// Building in the same target directory would be wrong: Cargo distinguishes the local crates of two
 /// checkouts only by their versions and modification times.
 fn copy_dependencies(target: &Path) -> Result<()> {
-    for part in ["debug/.fingerprint", "debug/build", "debug/deps"] {
-        let (from, to) = (paths::target()?.join(part), target.join(part));
-        fs::create_dir_all(&to).with_context(|| format!("cannot create {}", to.display()))?;
-        let paths = fs::read_dir(from).into_iter().flatten().flatten().map(|entry| entry.path());
-        let is_local_crate =
-            |path: &Path| path.file_name().is_some_and(|name| name.to_string_lossy().contains("quorate"));
-        let is_executable = |path: &Path| path.is_file() && path.extension().is_none();
-        let paths: Vec<_> = paths.filter(|path| !is_local_crate(path) && !is_executable(path)).collect();
-        for paths in paths.chunks(1_000) {
-            let mut copy = Command::new("cp");
-            ensure!(succeeds(copy.arg("-a").args(paths).arg(&to)), "cannot copy files to {}", to.display());
-        }
-    }
+    let (from, to) = (paths::target()?.join("debug/build"), target.join("debug/build"));
+    fs::create_dir_all(&to).with_context(|| format!("cannot create {}", to.display()))?;
+    let packages = fs::read_dir(from).into_iter().flatten().flatten();
+    let dependencies = packages.filter(|package| !package.file_name().to_string_lossy().contains("quorate"));
+    let paths: Vec<_> = dependencies.map(|package| package.path()).collect();
+    let mut copy = Command::new("cp");
+    ensure!(
+        paths.is_empty() || succeeds(copy.arg("-a").args(paths).arg(&to)),
+        "cannot copy files to {}",
+        to.display()
+    );
     Ok(())
 }
 

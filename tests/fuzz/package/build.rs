@@ -1,6 +1,9 @@
 //! Links the instrumented crates from the workspace's target directory.
 
-use std::env;
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+};
 
 fn main() {
     let directory = env::var("QUORATE_FUZZ_LIBRARIES").expect("run `cargo xtask fuzz`");
@@ -14,5 +17,15 @@ fn main() {
         env::var("ROCKSDB_LIB_DIR").expect("xtask provides RocksDB")
     );
     println!("cargo::rustc-link-search=crate={directory}");
-    println!("cargo::rustc-link-search=dependency={directory}/deps");
+    // Cargo keeps each library in `build/PACKAGE/HASH/out`.
+    let entries =
+        |path: PathBuf| fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+    let has_library = |out: &PathBuf| {
+        entries(out.clone())
+            .any(|file| file.extension().is_some_and(|extension| extension == "rlib" || extension == "so"))
+    };
+    let units = entries(Path::new(&directory).join("build")).flat_map(entries);
+    for out in units.map(|unit| unit.join("out")).filter(has_library) {
+        println!("cargo::rustc-link-search=dependency={}", out.display());
+    }
 }

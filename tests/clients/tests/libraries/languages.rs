@@ -27,12 +27,13 @@ macro_rules! test_each_driver {
 }
 pub(crate) use test_each_driver;
 
-/// The path of an example of this crate, relative to the test binary in `deps/`.
+/// The path of an example of this crate, which Cargo puts in the directory of the profile.
 fn rust_example(kind: &str) -> String {
     let test = env::current_exe().expect("the test binary has a path");
-    let example = test.with_file_name(format!("../examples/quorate-rust-{kind}"));
-    assert!(example.exists(), "run `cargo build -p {} --examples` first", env!("CARGO_PKG_NAME"));
-    example.display().to_string()
+    let mut candidates =
+        test.ancestors().map(|directory| directory.join(format!("examples/quorate-rust-{kind}")));
+    let example = candidates.find(|example| example.exists());
+    example.expect("run `cargo build -p quorate-client-conformance --examples` first").display().to_string()
 }
 
 /// The command in `QUORATE_KIND_NAME`. Reports the program as skipped if there is none.
