@@ -77,7 +77,8 @@ def class_facts(path: str, cls: type) -> Iterator[str]:
         names.update(re.findall(r"self\.(\w+)(?:: [^=\n]+)? = ", inspect.getsource(base)))
         for name in filter(is_public, names):
             yield f"{path}.{name}"
-            if inspect.isroutine(member := getattr(cls, name, None)) and is_ours(member):
+            member = getattr(cls, name, None)
+            if inspect.isroutine(member) and callable(member) and is_ours(member):
                 yield from function_facts(f"{path}.{name}", member)
 
 

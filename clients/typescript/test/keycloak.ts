@@ -23,7 +23,8 @@ export async function startKeycloak(
   const address = [`--http-host=${base.hostname}`, `--http-port=${base.port}`, `--hostname=${base.origin}`];
   const flags = ["start", "--optimized", "--cache=local", "--http-enabled=true", ...address];
   const admin = { KC_BOOTSTRAP_ADMIN_USERNAME: "admin", KC_BOOTSTRAP_ADMIN_PASSWORD: "admin" };
-  const env = { ...process.env, ...admin, JAVA_OPTS_APPEND: "-XX:TieredStopAtLevel=1" };
+  const options = "-XX:TieredStopAtLevel=1 --add-opens=java.base/java.lang=ALL-UNNAMED";
+  const env = { ...process.env, ...admin, JAVA_OPTS_APPEND: options };
   const child = spawn(join(process.env.QUORATE_KEYCLOAK, "bin/kc.sh"), flags, { env, stdio: ["ignore", "ignore", 2] });
   // The script passes this signal on to Java.
   t.after(() => child.kill("SIGTERM"));

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { TestContext } from "node:test";
-import Provider, { type JWK } from "oidc-provider";
+import Provider, { type Adapter, type AdapterPayload, type JWK } from "oidc-provider";
 import type { Page } from "playwright-core";
 
 export const CLIENT_ID = "booking";
@@ -26,6 +26,26 @@ export function generateKey(kid: string): JWK {
   return { ...generateKeyPairSync("rsa", { modulusLength: 2_048 }).privateKey.export({ format: "jwk" }), kid };
 }
 
+/** Keeps one model's records in `all`. The provider's own adapter would lose them when its keys change. */
+function adapter(all: Map<string, Map<string, AdapterPayload>>, model: string): Adapter {
+  const records = all.get(model) ?? new Map<string, AdapterPayload>();
+  all.set(model, records);
+  const findBy = (field: "uid" | "userCode", value: string) =>
+    Promise.resolve([...records.values()].find((record) => record[field] === value));
+  return {
+    upsert: (id, payload) => Promise.resolve(void records.set(id, payload)),
+    find: (id) => Promise.resolve(records.get(id)),
+    findByUid: (uid) => findBy("uid", uid),
+    findByUserCode: (code) => findBy("userCode", code),
+    consume: (id) => Promise.resolve(void records.set(id, { ...records.get(id), consumed: Date.now() / 1_000 })),
+    destroy: (id) => Promise.resolve(void records.delete(id)),
+    revokeByGrantId(grantId) {
+      for (const [id, record] of records) if (record.grantId === grantId) records.delete(id);
+      return Promise.resolve();
+    },
+  };
+}
+
 /** Starts a provider on the host of `site`. `setKeys` publishes keys and signs with the first. */
 export async function startProvider(
   t: TestContext,
@@ -38,8 +58,10 @@ export async function startProvider(
   t.after(() => server.close().closeAllConnections());
   const url = `http://${site.hostname}:${(server.address() as AddressInfo).port}`;
   const [disabled, grants] = [new Set<string>(), new Map<string | undefined, { destroy(): Promise<void> }>()];
+  const records = new Map<string, Map<string, AdapterPayload>>();
   const configure = (): Provider =>
     new Provider(url, {
+      adapter: (model: string) => adapter(records, model),
       clients: [
         {
           client_id: CLIENT_ID,
@@ -57,7 +79,7 @@ export async function startProvider(
     }).on("grant.saved", (grant) => grants.set(grant.accountId, grant));
   let provider = configure();
   server.on("request", (request, response) => void provider.callback()(request, response));
-  // All instances share one in-memory store, so refresh tokens stay valid.
+  // All instances share the records, so refresh tokens stay valid.
   const setKeys = (next: JWK[]): void => {
     keys = next;
     provider = configure();
