@@ -122,16 +122,22 @@ impl ReleasedCluster {
             (1..=ADDRESSES.len()).filter(|node_id| self.node_directory(cluster, *node_id).is_dir());
         let clock = self.clock.starting_at(time_ms);
         self.nodes = existing.map(|node_id| self.spawn(cluster, node_id, &clock)).collect();
-        wait::until("every group has a leader", || async {
-            let listed = self.quorate(&["--output", "json", "group", "list"]);
-            if listed.code != 0 {
-                return Err(listed.stderr);
-            }
-            let groups = listed.json()["groups"].as_array().cloned().unwrap_or_default();
-            let has_leader = |group: &Value| group["leader_node"].is_u64() || group["sharding"].is_object();
-            if !groups.is_empty() && groups.iter().all(has_leader) { Ok(()) } else { Err(listed.stdout) }
-        })
-        .await;
+        // The nodes compile a dozen plugins at a low priority, so each group gets the whole timeout.
+        let mut leaderless = usize::MAX;
+        while leaderless > 0 {
+            leaderless = wait::until("another group has a leader", || async {
+                let listed = self.quorate(&["--output", "json", "group", "list"]);
+                if listed.code != 0 {
+                    return Err(listed.stderr);
+                }
+                let groups = listed.json()["groups"].as_array().cloned().unwrap_or_default();
+                let has_leader =
+                    |group: &&Value| group["leader_node"].is_u64() || group["sharding"].is_object();
+                let left = groups.len() - groups.iter().filter(has_leader).count();
+                if !groups.is_empty() && left < leaderless { Ok(left) } else { Err(listed.stdout) }
+            })
+            .await;
+        }
     }
 
     /// The addresses of the running nodes.
