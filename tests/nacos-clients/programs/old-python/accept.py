@@ -59,4 +59,6 @@ def main():
     os._exit(0)
 
 
-main()
+# The client starts processes, which import this file again.
+if __name__ == "__main__":
+    main()
