@@ -16,7 +16,7 @@ const RECURSION: &str = "look for endless recursion";
 const WAITING: &str = "time does not pass during a call";
 const ONE_READ: &str = "table counters: 1 read";
 
-/// A project from `quorate plugin new` with another main file, built as `faults.wasm`.
+/// A project from `quorate plugin new` with another main file, built as `mishaps.wasm`.
 struct Project {
     directory: PathBuf,
     file: &'static str,
@@ -34,9 +34,9 @@ impl Project {
         fs::remove_dir_all(&directory).ok();
         fs::create_dir_all(&directory).expect("the directory is created");
         let project = Self { directory, file, source };
-        project.run(&format!("plugin new faults {options}"), 0);
-        project.write(&format!("faults/{file}"), source);
-        project.run("plugin build faults", 0);
+        project.run(&format!("plugin new mishaps {options}"), 0);
+        project.write(&format!("mishaps/{file}"), source);
+        project.run("plugin build mishaps", 0);
         Some(project)
     }
 
@@ -68,7 +68,7 @@ impl Project {
     fn assert_traps(&self, expected: &[(&str, &[&str])]) {
         let cases: Vec<_> = expected.iter().map(|(method, _)| case(method, "")).collect();
         self.write("traps.toml", &cases.concat());
-        let failure = self.run("plugin test faults.wasm traps.toml --output json", 1).stderr;
+        let failure = self.run("plugin test mishaps.wasm traps.toml --output json", 1).stderr;
         let failure: Value = failure.parse().expect("JSON");
         let message = failure["error"]["message"].as_str().expect("a message");
         let reports: Vec<_> = message.split("\ncase ").skip(1).collect();
@@ -82,10 +82,10 @@ impl Project {
     /// Checks the profile of `ratio`, and returns its summary.
     fn assert_ratio(&self) -> String {
         self.write("ratio.toml", &case("ratio", ""));
-        let summary = self.run("plugin test faults.wasm ratio.toml --profile fuel.json", 0).stderr;
+        let summary = self.run("plugin test mishaps.wasm ratio.toml --profile fuel.json", 0).stderr;
         let (heavy, light) = (self.profiled_fuel("heavy"), self.profiled_fuel("light"));
         assert!((285..=315).contains(&(100 * heavy / light.max(1))), "{summary}");
-        let unprofiled = self.run("plugin test faults.wasm ratio.toml --output json", 0).json();
+        let unprofiled = self.run("plugin test mishaps.wasm ratio.toml --output json", 0).json();
         assert_eq!(self.profiled_fuel("method ratio"), unprofiled["fuel"]);
         assert!(summary.find("heavy").is_some_and(|heavy| Some(heavy) < summary.find("light")), "{summary}");
         summary
@@ -124,21 +124,21 @@ fn assert_contains(text: &str, parts: &[&str]) {
 async fn traps_and_profiles_in_rust() {
     let Some(project) = Project::build("rust", "--typed", "src/lib.rs", sources::RUST) else { return };
     project.assert_traps(&[
-        ("spin", &[OUT_OF_FUEL, "\n    at faults::forever\n", ONE_READ]),
-        ("crash", &["all is lost)\n    at faults::explode\n"]),
-        ("recurse", &[RECURSION, "at faults::deeper, "]),
+        ("spin", &[OUT_OF_FUEL, "\n    at mishaps::forever\n", ONE_READ]),
+        ("crash", &["all is lost)\n    at mishaps::explode\n"]),
+        ("recurse", &[RECURSION, "at mishaps::deeper, "]),
         ("hoard", &[OUT_OF_MEMORY, "\n    at "]),
     ]);
     assert_contains(&project.assert_ratio(), &["WRITES", "counters"]);
-    let refused = project.run("plugin test faults.wasm ratio.toml --profile missing/fuel.json", 1).stderr;
+    let refused = project.run("plugin test mishaps.wasm ratio.toml --profile missing/fuel.json", 1).stderr;
     assert_contains(&refused, &["FILE_FAILED", "missing/fuel.json"]);
 
     project.write("spin.toml", "[weights]\nratio = 0\ncrash = 0\nrecurse = 0\nhoard = 0\nlater = 0\n");
-    let simulated = project.run("simulate faults --seed 1 --config spin.toml --profile fuel.json", 1).stderr;
-    assert_contains(&simulated, &["\n    at faults::forever\n", "in method spin"]);
-    assert!(project.profiled_fuel("faults::forever") > 199_000_000);
+    let simulated = project.run("simulate mishaps --seed 1 --config spin.toml --profile fuel.json", 1).stderr;
+    assert_contains(&simulated, &["\n    at mishaps::forever\n", "in method spin"]);
+    assert!(project.profiled_fuel("mishaps::forever") > 199_000_000);
 
-    node_names_the_method_and_the_limit(&project.directory.join("faults.wasm")).await;
+    node_names_the_method_and_the_limit(&project.directory.join("mishaps.wasm")).await;
 }
 
 async fn node_names_the_method_and_the_limit(component: &Path) {
@@ -148,10 +148,10 @@ async fn node_names_the_method_and_the_limit(component: &Path) {
         assert_eq!(output.code, code, "{arguments:?}: {output:?}");
         output
     };
-    run(&["plugin", "upload", "test/faults@1", &component.to_string_lossy(), "--timeout", "120s"], 0);
-    run(&["group", "create", "test/faults", "--plugin", "test/faults@1"], 0);
+    run(&["plugin", "upload", "test/mishaps@1", &component.to_string_lossy(), "--timeout", "120s"], 0);
+    run(&["group", "create", "test/mishaps", "--plugin", "test/mishaps@1"], 0);
     let submit = |request| -> Value {
-        run(&["submit", "test/faults", request, "--output", "json"], 5).stdout.parse().expect("JSON")
+        run(&["submit", "test/mishaps", request, "--output", "json"], 5).stdout.parse().expect("JSON")
     };
     let spin = submit(r#"{"args": {}, "method": "spin"}"#);
     let message = spin["message"].as_str().expect("a message");
@@ -161,12 +161,12 @@ async fn node_names_the_method_and_the_limit(component: &Path) {
     let crash = submit(r#"{"method": "crash"}"#);
     assert!(crash["fuel"].as_u64().is_some_and(|fuel| (1..1_000_000).contains(&fuel)), "{crash}");
     assert_contains(
-        &run(&["group", "logs", "test/faults", "--traps"], 0).stdout,
+        &run(&["group", "logs", "test/mishaps", "--traps"], 0).stdout,
         &["in method spin", "in method crash"],
     );
-    run(&["submit", "test/faults", r#"{"method": "later"}"#], 0);
+    run(&["submit", "test/mishaps", r#"{"method": "later"}"#], 0);
     until("the scheduled call's trap names its method", async || {
-        let traps = run(&["group", "logs", "test/faults", "--traps"], 0).stdout;
+        let traps = run(&["group", "logs", "test/mishaps", "--traps"], 0).stdout;
         if traps.contains("in method expire: ") { Ok(()) } else { Err(traps) }
     })
     .await;
@@ -212,7 +212,7 @@ fn traps_and_profiles_in_typescript() {
     project.assert_ratio();
     project.write("later.toml", &case("later", "{ run-ms = 1000 }"));
     assert_contains(
-        &project.run("plugin test faults.wasm later.toml", 1).stderr,
+        &project.run("plugin test mishaps.wasm later.toml", 1).stderr,
         &[&forever, "in method expire"],
     );
 }
