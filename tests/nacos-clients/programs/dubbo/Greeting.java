@@ -78,6 +78,8 @@ public class Greeting {
 
     /** Exports the service, and calls it through the registry. */
     public static void main(String[] arguments) throws Exception {
+        // On Java 25, Dubbo 3.3.6 fails while it searches for JSON libraries that are not installed.
+        System.setProperty("dubbo.json-framework.prefer", "fastjson2");
         // Otherwise Dubbo registers the address of an external network interface.
         System.setProperty("dubbo.network.interface.ignored", ".*");
         ApplicationConfig application = new ApplicationConfig("greeter");

@@ -41,6 +41,11 @@ public class Shop {
 
     /** Starts the application, and runs the checks. */
     public static void main(String[] arguments) throws Exception {
+        // The web server would otherwise keep a failed run alive.
+        Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> {
+            error.printStackTrace();
+            System.exit(1);
+        });
         ConfigurableApplicationContext context = SpringApplication.run(Shop.class,
             "--spring.application.name=shop", "--server.address=127.0.0.1", "--server.port=0",
             "--spring.cloud.nacos.server-addr=" + arguments[0], "--spring.cloud.nacos.discovery.ip=127.0.0.1",
