@@ -1,4 +1,5 @@
-//! Finds a field that both versions declare, and that a migration has nevertheless erased from a whole table.
+//! Finds a field that both versions declare, and that a migration has nevertheless erased from all of a table's rows
+//! in one range.
 //!
 //! This happens if the migration reads the rows with an old type that omits an optional field. The migrated rows are
 //! then valid, so only a comparison with the stored ones shows the loss.

@@ -21,8 +21,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const SEARCH_TIME_DIVISOR: u32 = 5;
 
 /// Checks an upgrade to `target`, or without one, a rollback. If the check itself fails, it only warns, because the
-/// change may be what repairs the group. For the same reason, it skips a single range. The exception is a migration,
-/// which may not be reversible.
+/// change may be what repairs the group. For the same reason, it skips a single range. But if the rows cannot be checked
+/// before a migration, which may not be reversible, it fails.
 pub(super) async fn check(
     client: &Client,
     name: &GroupName,
