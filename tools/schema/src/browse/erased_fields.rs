@@ -31,15 +31,11 @@ impl<'a> ErasedFields<'a> {
     /// `stored` returns the row as it is before the migration, and `name` names it.
     pub(super) fn visit<E>(
         &mut self,
-        migrated: &[u8],
+        migrated: &Value,
         stored: impl FnOnce() -> Result<Option<Vec<u8>>, E>,
         name: impl Fn() -> String,
     ) -> Result<(), E> {
-        if self.0.is_empty() {
-            return Ok(());
-        }
-        let migrated = serde_json::from_slice(migrated).unwrap_or_default();
-        self.0.retain(|erased| !has_value(&migrated, erased.field));
+        self.0.retain(|erased| !has_value(migrated, erased.field));
         if self.0.is_empty() {
             return Ok(());
         }

@@ -112,10 +112,11 @@ impl<'a> RowCheck<'a> {
         let Some(&table) = self.tables.get(&name[..]) else { return Ok(()) };
         self.rows += 1;
         let row_name = || row_name(table, position.get(hash_bytes..).unwrap_or_default(), row_key);
+        let row = table.and_then(|_| serde_json::from_slice(value).ok());
         if let Some(erased) = self.erased.get_mut(&name[..]) {
-            erased.visit(value, stored, row_name)?;
+            erased.visit(row.as_ref().unwrap_or(&Value::Null), stored, row_name)?;
         }
-        if let Some((kind, path, message)) = self.examine(table, row_key, value) {
+        if let Some((kind, path, message)) = self.examine(table, row_key, row.as_ref(), value.len()) {
             let problem = self.problems.entry((name, kind)).or_insert_with_key(|(name, _)| {
                 let table = String::from_utf8_lossy(name).into();
                 RowProblem { kind, table, rows: 0, row: row_name(), path, message }
@@ -153,18 +154,20 @@ impl<'a> RowCheck<'a> {
         (self.rows, self.problems.into_values().collect())
     }
 
+    /// `row` is `None` if it is not valid JSON.
     fn examine(
         &self,
         table: Option<&Table>,
         key: &[u8],
-        value: &[u8],
+        row: Option<&Value>,
+        row_bytes: usize,
     ) -> Option<(RowProblemKind, String, String)> {
         let Some(table) = table else {
             let message = "is in a table that the new version lacks";
             return Some((RowProblemKind::LeftBehind, String::new(), message.to_owned()));
         };
         let misfit = |path: String, message: String| Some((RowProblemKind::Misfit, path, message));
-        let mut fit = Fit::new(self.new, STEPS_PER_BYTE * (STEPS_PER_BYTE + key.len() + value.len()));
+        let mut fit = Fit::new(self.new, STEPS_PER_BYTE * (STEPS_PER_BYTE + key.len() + row_bytes));
         // A text and a 64-bit integer can have the same JSON, but not the same encoding.
         let key_type = KeyType::of(&table.key);
         let json = key_type.decode(key).filter(|json| key_type.encode(json, true).as_deref() == Ok(key));
@@ -174,10 +177,10 @@ impl<'a> RowCheck<'a> {
         if let Err(error) = fit.check(&table.key, &key) {
             return misfit(format!("key{}", error.path), error.message);
         }
-        let Ok(row) = serde_json::from_slice::<Value>(value) else {
+        let Some(row) = row else {
             return misfit("row".to_owned(), "is not valid JSON".to_owned());
         };
-        let unknown = match fit.check(&table.row, &row) {
+        let unknown = match fit.check(&table.row, row) {
             Ok(unknown) => unknown,
             Err(error) => return misfit(format!("row{}", error.path), error.message),
         };
