@@ -37,7 +37,6 @@ jobs:
           create-args: python=3.15 openjdk=25 maven
       - name: Use that Java and Python
         run: |
-          apt-get update
           # conda-forge's Maven is older than the build requires, so it fetches the current one.
           PATH="$MAMBA_ROOT_PREFIX/envs/tools/bin:$PATH" mvn --batch-mode dependency:unpack -DoutputDirectory=/opt -DmarkersDirectory=/tmp \
             -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin

@@ -47,7 +47,6 @@ jobs:
         run: |
           rustup component add clippy rustfmt
           rustup target add wasm32-unknown-unknown
-          apt-get update
           # conda-forge's Maven is older than the build requires, so it fetches the current one.
           PATH="$MAMBA_ROOT_PREFIX/envs/tools/bin:$PATH" mvn --batch-mode dependency:unpack -DoutputDirectory=/opt -DmarkersDirectory=/tmp \
             -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin
