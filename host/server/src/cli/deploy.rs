@@ -19,11 +19,7 @@ use super::{
     output::{Output, Report, note},
     server,
     stop::stop_on_signals,
-    typed::{
-        compatibility,
-        rows::{self, Occasion},
-        timers,
-    },
+    typed::{compatibility, rows, timers},
 };
 use bytes::Bytes;
 use clap::Args;
@@ -332,11 +328,7 @@ async fn apply_all(
         }
     }
     for group in plan.groups().filter(|group| group.upgrades() && !arguments.accept_differences) {
-        let findings = rows::check(client, &group.name, &group.plugin).await;
-        let findings = findings.map_err(|failure| rows::unchecked(&group.name, failure.message))?;
-        let warnings =
-            findings.unwrap_or_default().judge(&group.name, &group.plugin, Occasion::Verification)?;
-        rows::warn(&group.name, &warnings);
+        rows::verify(client, &group.name, &group.plugin).await?;
     }
     for &plugin in &plan.order.plugins {
         let senders: Vec<Sender<'_>> = plan

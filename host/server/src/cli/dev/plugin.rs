@@ -322,7 +322,7 @@ impl DevPlugin {
     async fn check_rows(&self, client: &Client, plan: &GroupPlan) -> Result<Vec<String>, Failure> {
         let remedy = |first: &str| format!("{first}, or {}", self.reset_remedy(&plan.name.to_string()));
         let findings = match rows::check(client, &plan.name, &plan.plugin).await {
-            Ok(findings) => findings.unwrap_or_default(),
+            Ok(findings) => findings,
             // The upgrade reports it.
             Err(failure) if failure.reason == reason::UPGRADE_REFUSED => return Ok(Vec::new()),
             Err(failure) => {

@@ -57,9 +57,7 @@ pub(super) async fn check(
     }
     let occasion = if target.is_some() { Occasion::Upgrade } else { Occasion::Rollback };
     match rows::check(client, name, &plugin.to_string()).await {
-        Ok(findings) => {
-            rows::warn(name, &findings.unwrap_or_default().judge(name, &plugin.to_string(), occasion)?);
-        }
+        Ok(findings) => rows::warn(name, &findings.judge(name, &plugin.to_string(), occasion)?),
         Err(failure) if is_reported_later(&failure) => {}
         Err(failure) => {
             let migrates =

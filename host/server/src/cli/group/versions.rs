@@ -10,8 +10,7 @@ use crate::cli::{
     server,
     typed::{
         compatibility::{self, Compatibility},
-        rows::{self, Occasion},
-        timers,
+        rows, timers,
     },
 };
 use clap::{Args, Subcommand};
@@ -110,11 +109,16 @@ async fn upgrade(arguments: &UpgradeArguments, output: Output) -> Result<(), Fai
                 verify(&client, &arguments.name, &range, plugin, options.accept_differences, output).await;
             if verified.as_ref().is_err_and(|failure| failure.reason == reason::UPGRADE_DIFFERS) {
                 // The author should see the affected rows before accepting the differences.
-                verify_rows(&client, &arguments.name, &plugin.to_string(), true).await.ok();
+                rows::report(&client, &arguments.name, &plugin.to_string()).await.ok();
             }
             verified?;
         }
-        verify_rows(&client, &arguments.name, &plugin.to_string(), options.accept_differences).await?;
+        // A replay migrates only the rows of the latest snapshot.
+        if options.accept_differences {
+            rows::report(&client, &arguments.name, &plugin.to_string()).await?;
+        } else {
+            rows::verify(&client, &arguments.name, &plugin.to_string()).await?;
+        }
     } else if !options.accept_differences {
         stranded::check(&client, &arguments.name, Some(plugin)).await?;
     }
@@ -179,32 +183,6 @@ async fn verify(
             "fix the plugin and upload it as a new version, or use --accept-differences if the \
              differences are intended",
         ))
-}
-
-/// Checks the current rows, which a replay from the latest snapshot does not migrate.
-async fn verify_rows(
-    client: &Client,
-    group: &GroupName,
-    plugin: &str,
-    accepts_differences: bool,
-) -> Result<(), Failure> {
-    let findings = match rows::check(client, group, plugin).await {
-        Err(failure) if accepts_differences => {
-            note(&format!("warning: the rows were not checked: {}", failure.message));
-            return Ok(());
-        }
-        checked => checked?.unwrap_or_default(),
-    };
-    if let Some((range, cause)) = &findings.migration_failure {
-        return Err(rows::migration_failure(range, plugin, cause));
-    }
-    let warnings = if accepts_differences {
-        findings.lines()
-    } else {
-        findings.judge(group, plugin, Occasion::Verification)?
-    };
-    rows::warn(group, &warnings);
-    Ok(())
 }
 
 async fn rollback(arguments: &RollbackArguments, output: Output) -> Result<(), Failure> {

@@ -35,28 +35,38 @@ pub(crate) struct RowFindings {
     migrates: bool,
     is_incomplete: bool,
     /// The range whose migration failed, and the reason.
-    pub(crate) migration_failure: Option<(String, String)>,
+    migration_failure: Option<(String, String)>,
 }
 
-/// Returns `None` if a node is too old to check rows.
-pub(crate) async fn check(
-    client: &Client,
-    group: &GroupName,
-    plugin: &str,
-) -> Result<Option<RowFindings>, Failure> {
+/// Prints the warnings of a check, and fails if it finds rows at risk or cannot be completed.
+pub(crate) async fn verify(client: &Client, group: &GroupName, plugin: &str) -> Result<(), Failure> {
+    let findings = check(client, group, plugin).await.map_err(|failure| unchecked(group, failure.message))?;
+    warn(group, &findings.judge(group, plugin, Occasion::Verification)?);
+    Ok(())
+}
+
+/// Prints the findings of a check as warnings. Fails only if the migration does.
+pub(crate) async fn report(client: &Client, group: &GroupName, plugin: &str) -> Result<(), Failure> {
+    match check(client, group, plugin).await {
+        Ok(RowFindings { migration_failure: Some((range, cause)), .. }) => {
+            return Err(migration_failure(&range, plugin, &cause));
+        }
+        Ok(findings) => warn(group, &findings.lines()),
+        Err(failure) => note(&format!("warning: the rows were not checked: {}", failure.message)),
+    }
+    Ok(())
+}
+
+/// Checks all ranges. If a node is too old to check rows, it prints a warning and finds nothing.
+pub(crate) async fn check(client: &Client, group: &GroupName, plugin: &str) -> Result<RowFindings, Failure> {
     let mut findings = RowFindings::default();
     for range in range_names(client, group).await? {
-        let mut checked = client.check_rows(&range, plugin).await;
-        // Only a range that needs the time gets it, so that one without a leader fails within `--timeout`.
-        if ran_out_of_time(&checked) {
-            note(&format!("still checking the rows of {range}"));
-            let patient = client.with_deadline(client.config().deadline.max(LONG_TIMEOUT));
-            checked = patient.check_rows(&range, plugin).await;
-        }
-        let checked = match checked {
+        let name = &range;
+        let attempt = |client: Client| async move { client.check_rows(name, plugin).await };
+        let checked = match repeat_if_slow(client, name, attempt).await {
             Err(error) if error.reason == reason::NOT_FINALIZED => {
                 note(&format!("warning: the rows of {group} were not checked: {}", error.message));
-                return Ok(None);
+                return Ok(RowFindings::default());
             }
             checked => checked?,
         };
@@ -69,15 +79,27 @@ pub(crate) async fn check(
             known.and_modify(|known| known.rows += problem.rows).or_insert(problem);
         }
     }
-    Ok(Some(findings))
+    Ok(findings)
 }
 
-fn ran_out_of_time(checked: &Result<CheckRowsResponse, ClientError>) -> bool {
-    match checked {
+/// Repeats a check that ran out of time with [`LONG_TIMEOUT`]. The first attempt keeps `--timeout`, so that a range
+/// without a leader fails within it. The second starts afresh, because a node discards its migrated view.
+async fn repeat_if_slow<F: Future<Output = Result<CheckRowsResponse, ClientError>>>(
+    client: &Client,
+    range: &str,
+    attempt: impl Fn(Client) -> F,
+) -> F::Output {
+    let checked = attempt(client.clone()).await;
+    let ran_out_of_time = match &checked {
         Ok(checked) => checked.stopped,
         // The second reason includes a long wait for other verifications.
         Err(error) => [reason::DEADLINE_EXCEEDED, reason::UPGRADE_UNVERIFIED].contains(&&*error.reason),
+    };
+    if !ran_out_of_time {
+        return checked;
     }
+    note(&format!("still checking the rows of {range}"));
+    attempt(client.with_deadline(client.config().deadline.max(LONG_TIMEOUT))).await
 }
 
 /// The failure of a command that must not proceed without the check.
@@ -130,7 +152,7 @@ impl RowFindings {
     }
 
     /// Describes all findings.
-    pub(crate) fn lines(&self) -> Vec<String> {
+    fn lines(&self) -> Vec<String> {
         let incomplete = self.is_incomplete.then(|| INCOMPLETE.to_owned());
         self.problems.values().map(describe).chain(incomplete).collect()
     }
@@ -157,6 +179,43 @@ fn describe(RowProblem { table, rows, row, path, message, .. }: &RowProblem) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_client::ClientConfig;
+    use std::net::TcpListener;
+
+    const TIMEOUT: Duration = Duration::from_millis(50);
+
+    fn client_of_stopped_node() -> Client {
+        let address = TcpListener::bind("127.0.0.1:0").and_then(|port| port.local_addr()).expect("a port");
+        let client = Client::lazy([address.to_string()], ClientConfig::default()).expect("an address");
+        client.with_deadline(TIMEOUT)
+    }
+
+    #[tokio::test]
+    async fn only_a_slow_check_is_repeated_with_more_time() {
+        for (needed, granted) in
+            [(TIMEOUT, TIMEOUT), (TIMEOUT * 2, LONG_TIMEOUT), (Duration::MAX, LONG_TIMEOUT)]
+        {
+            let timeouts = std::cell::RefCell::new(Vec::new());
+            let attempt = |client: Client| {
+                let timeout = client.config().deadline;
+                timeouts.borrow_mut().push(timeout);
+                async move { Ok(CheckRowsResponse { stopped: timeout < needed, ..Default::default() }) }
+            };
+            let checked = repeat_if_slow(&client_of_stopped_node(), "a/shop", attempt).await;
+            assert_eq!(checked.expect("answered").stopped, granted < needed);
+            let mut expected = vec![TIMEOUT, granted];
+            expected.dedup();
+            assert_eq!(timeouts.into_inner(), expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn failed_check_stops_a_verification_but_not_a_report() {
+        let (client, group) = (client_of_stopped_node(), "a/shop".parse().expect("a name"));
+        let failure = verify(&client, &group, "a/shop@2").await.expect_err("nothing was checked");
+        assert_eq!(failure.reason, reason::UPGRADE_UNVERIFIED);
+        assert_eq!(report(&client, &group, "a/shop@2").await, Ok(()));
+    }
 
     #[test]
     fn incomplete_check_stops_a_migration_or_a_verification() {
