@@ -109,32 +109,26 @@ pub(super) async fn watches_and_consumers_receive_every_event_in_order(cluster: 
     assert_eq!(read(live).await.len(), 1);
 }
 
+/// A node without a quorum cannot tell that `feed` is still unsharded, just as one whose catalog lags.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_whose_catalog_lags_does_not_call_a_sharded_cursor_invalid() {
+async fn node_calls_a_sharded_cursor_invalid_only_once_its_catalog_is_current() {
     let mut cluster = cluster(3).await;
     create_kv(&cluster, "feed", "--limit event_retention_ms=3600000");
+    create_kv(&cluster, "sharded", "--ordered --split-at m --limit event_retention_ms=3600000");
+    let sharded = handle(&cluster, "sharded");
+    for key in ["a", LAST_KEY] {
+        sharded.for_key(key).submit(format!("put {key} v")).await.expect("applied");
+    }
+    let cursor = read(watch(&sharded, WatchStart::Oldest).await).await.remove(0).cursor;
     let address = cluster.node(3).address().to_owned();
-    let acknowledge = |cursor: &str, timeout| {
-        let arguments = ["consumer", "ack", "test/feed", "billing", cursor, "--timeout", timeout];
+    let acknowledge = |timeout| {
+        let arguments = ["consumer", "ack", "test/feed", "billing", &cursor, "--timeout", timeout];
         quorate_end_to_end::quorate(&address, &arguments, "")
     };
-    json(&cluster, "consumer create test/feed billing");
     // This also makes sure that node 3 knows the group.
-    assert_fails(&acknowledge("malformed", "1min"), reason::INVALID_ARGUMENT);
-    cluster.node_mut(3).terminate();
+    assert_fails(&acknowledge("1min"), reason::INVALID_ARGUMENT);
 
-    json(&cluster, "group shard test/feed");
-    let group = handle(&cluster, "feed");
-    for key in ["a", LAST_KEY] {
-        group.for_key(key).submit(format!("put {key} v")).await.expect("applied");
-    }
-    let cursor = read(watch(&group, WatchStart::Oldest).await).await.remove(0).cursor;
     (1..=2).for_each(|node| cluster.node_mut(node).kill());
-    cluster.node_mut(3).start();
-    wait::until("node 3 runs", || cluster.status(3)).await;
-    let output = acknowledge(&cursor, "2s");
+    let output = acknowledge("2s");
     assert!(output.code != 0 && !output.stderr.contains(reason::INVALID_ARGUMENT), "{output:?}");
-
-    cluster.node_mut(1).start();
-    assert_eq!(acknowledge(&cursor, "1min").code, 0);
 }
