@@ -30,7 +30,6 @@ _class = _machine_class()
 _is_typed = hasattr(_class, "_quorate_dispatcher")
 _machine = _class._quorate_dispatcher() if _is_typed else _class()
 if _is_typed:
-    from .typed import _seeding
     from .typed._machine import Dispatcher
     from .typed._warm_up import warm_up
 
@@ -54,10 +53,6 @@ class _RawMachine:
 
 class _TypedMachine:
     """Skips the raw context and store, which a typed method does not use."""
-
-    def __init__(self) -> None:
-        # Runs during the build, after all modules have been loaded.
-        _seeding.defer_unless_loaded()
 
     def apply(self, index: int, ordinal: int, time_ms: int, command: bytes) -> bytes:
         try:

@@ -5,7 +5,8 @@ import os
 import sys
 import warnings
 from collections.abc import Callable
-from typing import TYPE_CHECKING, NoReturn
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any, NoReturn
 
 if TYPE_CHECKING:
     KIND: str = ""
@@ -13,6 +14,13 @@ if TYPE_CHECKING:
 
 # Send each printed line to the node's log immediately.
 sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
+
+# Tests also run this module on the local interpreter, without the toolchain's other modules.
+_generator: Any = SimpleNamespace()
+if sys.platform == "wasi":
+    import quorate_generator
+
+    _generator = quorate_generator.install()
 
 
 def _is_native(module: str) -> bool:
@@ -169,9 +177,10 @@ sys.unraisablehook = _note_unraisable
 
 
 def _explained(method: Callable[..., object]) -> Callable[..., object]:
-    """Explains an import that comes too late, and traps a call that never awaited a coroutine."""
+    """Renews the random numbers, explains an import that comes too late, and traps if a coroutine was never awaited."""
 
     def explained(*values: object) -> object:
+        _generator.is_stale = True
         try:
             return method(*values)
         except ImportError as error:
@@ -191,7 +200,7 @@ for _interface in _interfaces:
         if not _name.startswith("_"):
             setattr(_interface, _name, _explained(_method))
 
-# Tests also run this module on the local interpreter, which has files and must not abort.
+# The local interpreter has files, and must not abort.
 if sys.platform == "wasi":
     import quorate_sandbox
 

@@ -26,6 +26,8 @@ const ENTRY_MODULE: &str = "quorate_entry";
 /// A Python module that embeds the data that the standard library would load from files, and formats
 /// tracebacks. The entry module imports it.
 const SANDBOX_SOURCE: &str = include_str!("../../../guest-sdk/python/toolchain/sandbox.py");
+/// Connects the module `random` to the host. The entry module imports it.
+const GENERATOR_SOURCE: &str = include_str!("../../../guest-sdk/python/toolchain/generator.py");
 /// The pinned requirements, with checksums.
 const REQUIREMENTS: &str = include_str!("../../../guest-sdk/python/toolchain/requirements.txt");
 /// The oldest minor version of Python 3 that componentize-py supports.
@@ -116,6 +118,7 @@ pub(crate) fn build(
     staged.add(".wit/deps/machine/machine.wit", MACHINE_WIT.as_bytes())?;
     staged.add(&format!("{ENTRY_MODULE}.py"), entry_source(plugin).as_bytes())?;
     staged.add("quorate_sandbox.py", SANDBOX_SOURCE.as_bytes())?;
+    staged.add("quorate_generator.py", GENERATOR_SOURCE.as_bytes())?;
     let key = staged.cache_key(&[RECIPE_VERSION, REQUIREMENTS]);
     let compiler = format!("componentize-py, {}", python.version);
     let component = get_or_build(cache, &key, progress, |progress| {

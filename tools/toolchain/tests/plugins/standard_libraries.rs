@@ -44,7 +44,14 @@ fn c_gives_each_command_its_own_random_numbers_unless_the_program_seeds_them() {
     let build = |source: &str| replicas(try_build("c", c::check_toolchain, "", &[("machine.c", source)]));
     let source = include_str!("dice/machine.c");
     let Some(start) = build(source) else { return };
-    assert_random(start, &["rand", "random", "arc4random", "getentropy"]);
+    let sources = ["rand", "random", "arc4random", "arc4random_uniform", "arc4random_buf", "getentropy"];
+    assert_random(&start, &sources);
+    // A store machine may keep no state in its instance.
+    let mut replica = start();
+    for source in sources {
+        let [first, second] = [(); 2].map(|()| replica.query(&source.into()).unwrap().outcome);
+        assert_eq!(first, second, "{source}");
+    }
 
     let seeded = source.replace("value = 0;", "value = 0; srand(7); srandom(7);");
     let mut replica = build(&seeded).unwrap()();
@@ -71,6 +78,7 @@ fn go_gives_each_command_its_own_random_numbers_and_explains_missing_time_zones(
 #[test]
 fn python_gives_each_command_its_own_random_numbers() {
     let source = "import random, secrets, uuid\n\
+                  from random import getrandbits\n\
                   from quorate.memory import MemoryMachine\n\
                   class Dice(MemoryMachine):\n  \
                     def apply(self, context, source): return str(eval(source))\n  \
@@ -80,7 +88,15 @@ fn python_gives_each_command_its_own_random_numbers() {
     let component =
         try_build("python", python::check_toolchain, "kind = 'memory'", &[("machine.py", source)]);
     let Some(start) = replicas(component) else { return };
-    assert_random(start, &["random.random()", "secrets.token_hex()", "uuid.uuid4()"]);
+    let sources =
+        ["random.random()", "getrandbits(64)", "random.gauss()", "secrets.token_hex()", "uuid.uuid4()"];
+    assert_random(&start, &sources);
+    for source in sources {
+        let after = |first| apply(&mut start(), &[first, source]).pop();
+        assert_eq!(after(source), after("0"), "{source} depends on the previous command");
+    }
+    let seeded = apply(&mut start(), &["random.seed(1)", "random.random() == random.Random(1).random()"]);
+    assert_eq!(seeded[1], "True");
 }
 
 #[test]

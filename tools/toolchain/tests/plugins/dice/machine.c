@@ -14,6 +14,8 @@ static quorate_answer query(quorate_bytes source) {
     if (is(source, "rand")) value = rand();
     if (is(source, "random")) value = random();
     if (is(source, "arc4random")) value = arc4random();
+    if (is(source, "arc4random_uniform")) value = arc4random_uniform(UINT32_MAX);
+    if (is(source, "arc4random_buf")) arc4random_buf(&value, sizeof(value));
     if (is(source, "getentropy") && getentropy(&value, sizeof(value))) abort();
     return quorate_replyf("%u", value);
 }
