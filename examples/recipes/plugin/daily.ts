@@ -17,8 +17,10 @@ function nextRun(afterMs: number): Date {
 
 export const daily = machine({ events: { opened: { day: z.string() } } })
   .scheduled("open", {}, (ctx) => {
-    ctx.emit("opened", { day: moment.tz(ctx.timeMs, ZONE).format("YYYY-MM-DD") });
-    ctx.schedule("daily", nextRun(ctx.timeMs), "open");
+    const next = nextRun(ctx.timeMs);
+    // After an outage that ends before 09:00, this is yesterday's run.
+    ctx.emit("opened", { day: moment.tz(next, ZONE).subtract(1, "day").format("YYYY-MM-DD") });
+    ctx.schedule("daily", next, "open");
   })
   .command("startDaily", { result: z.date() }, (ctx) => {
     const first = nextRun(ctx.timeMs);

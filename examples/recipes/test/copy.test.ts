@@ -51,10 +51,10 @@ test("the copy converges despite changes during the first load, repeats and cras
     else expected.delete(city + String(id));
   }
   const converged = () => eventually(async () => assert.deepEqual(await copiedRows(), [...expected.values()].sort()));
-  const [, retain, create, exportRows, load, follow] = blocks("sh").join("").trim().split("\n");
+  const [, retain, create, skipBacklog, exportRows, load, follow] = blocks("sh").join("").trim().split("\n");
 
   for (const city of ["berlin", "oslo"]) for (let id = 0; id < 10; id++) await change("save", city, id);
-  shell(`${retain}; ${create}`);
+  shell(`${retain}; ${create}; ${skipBacklog}`);
   // The export has these changes, and the worker repeats them.
   await change("save", "berlin", 1);
   await change("save", "berlin", 1);
@@ -77,8 +77,14 @@ test("the copy converges despite changes during the first load, repeats and cras
     await changes;
   }
 
+  // An import emits no event, so the pending one is outdated.
+  await change("save", "berlin", 5);
+  const imported = JSON.stringify({ routing_key: "berlin", key: 5, value: { name: "Ada", points: 0 } });
+  shell(`echo '${imported}' | quorate table import dev/shop customers - --replace`);
+  expected.set("berlin5", "(berlin,5,Ada,0)");
   // A reload removes rows that only the copy has.
-  shell(`'${programs ?? ""}/psql' -c "INSERT INTO customers VALUES ('rome', 1, '', 0)"; ${exportRows}; ${load}`);
+  shell(`'${programs ?? ""}/psql' -c "INSERT INTO customers VALUES ('rome', 1, '', 0)"`);
+  shell(`${skipBacklog}; ${exportRows}; ${load}`);
   await change("save", "berlin", 99);
   sandbox.start(follow);
   await converged();
