@@ -29,7 +29,7 @@ const (
 	RowProblemKind_ROW_PROBLEM_KIND_UNSPECIFIED RowProblemKind = 0
 	// Reading the row would trap.
 	RowProblemKind_ROW_PROBLEM_KIND_MISFIT RowProblemKind = 1
-	// The version has no such table.
+	// The version has no such table, or none of its methods can reach the row's routing key.
 	RowProblemKind_ROW_PROBLEM_KIND_LEFT_BEHIND RowProblemKind = 2
 	// The row lacks an indexed field that has a default, so the index would omit it.
 	RowProblemKind_ROW_PROBLEM_KIND_UNINDEXED RowProblemKind = 3

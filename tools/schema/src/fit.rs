@@ -1,6 +1,7 @@
 //! Checks a JSON value against a type of a description.
 //!
-//! It checks what every SDK agrees on: shapes, enums, bounds and lengths. Patterns and formats are left to the plugin.
+//! It checks what every SDK agrees on: shapes, enums, bounds and lengths. Other patterns than those of integer
+//! keys, and the formats of text, are left to the plugin.
 
 use crate::{
     Constraints, Description, Record, Shape, Type,
@@ -13,6 +14,9 @@ use std::str::FromStr;
 
 /// The relative rounding error of a division.
 const QUOTIENT_ERROR_MAX: f64 = 4.0 * f64::EPSILON;
+/// The patterns that schemars writes for a map's integer keys.
+pub(crate) const UNSIGNED_PATTERN: &str = r"^\d+$";
+pub(crate) const SIGNED_PATTERN: &str = r"^-?\d+$";
 
 /// The first part of a value that does not fit its type. Its text is safe to print to a terminal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +60,14 @@ impl<'a> Fit<'a> {
             (Shape::Map(item), Value::Object(entries)) => {
                 let mut unknown = None;
                 for (name, value) in entries {
+                    if let Some(expected) =
+                        ty.constraints.get("propertyNames").and_then(|names| misfit_key(names, name))
+                    {
+                        return Err(misfit(format!(
+                            "has the key {}, which is not {expected}",
+                            show(&name[..].into())
+                        )));
+                    }
                     unknown = unknown.or(within(self.check(item, value), || field_path(name))?);
                 }
                 unknown
@@ -137,6 +149,18 @@ fn is_scalar_of(shape: &Shape, value: &Value) -> bool {
     }
 }
 
+/// Returns what a map's key must be, if it is not.
+fn misfit_key(names: &Value, key: &str) -> Option<&'static str> {
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    let (fits, expected) = match (names["pattern"].as_str(), names["enum"].as_array()) {
+        (Some(UNSIGNED_PATTERN), _) => (is_digits(key), "an unsigned integer"),
+        (Some(SIGNED_PATTERN), _) => (is_digits(key.strip_prefix('-').unwrap_or(key)), "an integer"),
+        (_, Some(listed)) => (listed.iter().any(|listed| listed == key), "in its enum"),
+        _ => return None,
+    };
+    (!fits).then_some(expected)
+}
+
 /// Explains why a value that looks like its type does not fit it.
 fn form_hint(shape: &Shape, value: &Value) -> &'static str {
     match (shape, value) {
@@ -164,6 +188,7 @@ fn violated_keyword<'a>(constraints: &'a Constraints, value: &Value) -> Option<(
             "maximum" => number()? > limit.as_f64()?,
             "exclusiveMinimum" => number()? <= limit.as_f64()?,
             "exclusiveMaximum" => number()? >= limit.as_f64()?,
+            "format" => limit == "float" && value.as_f64()?.abs() > f32::MAX.into(),
             "multipleOf" => {
                 // A quotient such as 0.3 / 0.1 is not exact.
                 let quotient = number()? / limit.as_f64()?;

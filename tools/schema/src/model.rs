@@ -208,6 +208,12 @@ impl Description {
         self.methods.iter().any(|method| method.routing_key.is_some() || method.route_by_caller)
     }
 
+    /// Returns whether any method uses the empty routing key, which no other can pass.
+    #[must_use]
+    pub fn has_unrouted_method(&self) -> bool {
+        self.methods.iter().any(|method| method.routing_key.is_none() && !method.route_by_caller)
+    }
+
     /// Returns the methods whose routing key is the caller's name.
     #[must_use]
     pub fn routed_by_caller(&self) -> Vec<&str> {

@@ -1,31 +1,66 @@
 //! Finds a field that both versions declare, and that a migration has nevertheless erased from all of a table's rows
 //! in one range.
 //!
-//! This happens if the migration reads the rows with an old type that omits an optional field. The migrated rows are
-//! then valid, so only a comparison with the stored ones shows the loss.
+//! This happens if the migration reads the rows with an old type that omits an optional field, at any depth. The migrated
+//! rows are then valid, so only a comparison with the stored ones shows the loss.
 
-use crate::{Description, Field, Table};
+use crate::{Description, Field, Shape, Table, Type, fit::field_path};
 use serde_json::Value;
+use std::collections::{BTreeMap, VecDeque};
+
+/// The number of a row's parts that are watched, outermost first. It also ends the search in recursive types.
+const PARTS_MAX: usize = 2_000;
+/// The depth to which they are watched.
+const DEPTH_MAX: usize = 8;
 
 /// The fields of one table that no migrated row has had so far.
 pub(super) struct ErasedFields<'a>(Vec<Erased<'a>>);
 
 pub(super) struct Erased<'a> {
-    pub(super) field: &'a Field,
+    steps: Vec<Step<'a>>,
+    default: Option<&'a Value>,
     /// The number of rows that had it before the migration.
     pub(super) rows: u64,
     /// The name of the first of them.
     pub(super) first_row: String,
 }
 
+/// Leads from a value to some of its parts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Step<'a> {
+    Field(&'a str),
+    /// All items of a list or tuple, or all values of a map.
+    Items,
+}
+
+/// The types that a step leads to, of which there can be several in a union, and the field if it can be absent.
+#[derive(Default)]
+struct Part<'a> {
+    types: Vec<&'a Type>,
+    optional: Option<&'a Field>,
+}
+
 impl<'a> ErasedFields<'a> {
-    pub(super) fn new(old: (&Description, &Table), new: (&'a Description, &Table)) -> Option<Self> {
-        let (old, new) = (old.0.record(&old.1.row)?, new.0.record(&new.1.row)?);
-        let fields = new
-            .fields
-            .iter()
-            .filter(|field| (field.optional || field.default.is_some()) && old.field(&field.name).is_some());
-        Some(Self(fields.map(|field| Erased { field, rows: 0, first_row: String::new() }).collect()))
+    pub(super) fn new(old: (&'a Description, &'a Table), new: (&'a Description, &'a Table)) -> Self {
+        let mut pending = VecDeque::from([(Vec::new(), vec![&old.1.row], vec![&new.1.row])]);
+        let (mut fields, mut parts_left) = (Vec::new(), PARTS_MAX);
+        while let Some((steps, old_types, new_types)) = pending.pop_front().filter(|_| parts_left > 0) {
+            let mut old_parts = parts(old.0, old_types, &mut parts_left);
+            for (step, part) in parts(new.0, new_types, &mut parts_left) {
+                let Some(old_part) = old_parts.remove(&step) else { continue };
+                let steps = [&steps[..], &[step]].concat();
+                fields.extend(part.optional.map(|field| Erased {
+                    steps: steps.clone(),
+                    default: field.default.as_ref(),
+                    rows: 0,
+                    first_row: String::new(),
+                }));
+                if steps.len() < DEPTH_MAX {
+                    pending.push_back((steps, old_part.types, part.types));
+                }
+            }
+        }
+        Self(fields)
     }
 
     /// `stored` returns the row as it is before the migration, and `name` names it.
@@ -35,12 +70,12 @@ impl<'a> ErasedFields<'a> {
         stored: impl FnOnce() -> Result<Option<Vec<u8>>, E>,
         name: impl Fn() -> String,
     ) -> Result<(), E> {
-        self.0.retain(|erased| !has_value(migrated, erased.field));
+        self.0.retain(|erased| !has_value(migrated, &erased.steps, erased.default));
         if self.0.is_empty() {
             return Ok(());
         }
         let stored = serde_json::from_slice(&stored()?.unwrap_or_default()).unwrap_or_default();
-        for erased in self.0.iter_mut().filter(|erased| has_value(&stored, erased.field)) {
+        for erased in self.0.iter_mut().filter(|erased| has_value(&stored, &erased.steps, erased.default)) {
             if erased.rows == 0 {
                 erased.first_row = name();
             }
@@ -54,6 +89,55 @@ impl<'a> ErasedFields<'a> {
     }
 }
 
-fn has_value(row: &Value, field: &Field) -> bool {
-    row.get(&field.name).is_some_and(|value| !value.is_null() && Some(value) != field.default.as_ref())
+impl Erased<'_> {
+    /// Returns a path such as `.lines[].note`.
+    pub(super) fn path(&self) -> String {
+        let text = |step: &Step<'_>| match step {
+            Step::Field(name) => field_path(name),
+            Step::Items => "[]".to_owned(),
+        };
+        self.steps.iter().map(text).collect()
+    }
+}
+
+/// Lists the parts that a value of any of these types can have, and deducts their number from `parts_left`.
+fn parts<'a>(
+    description: &'a Description,
+    mut types: Vec<&'a Type>,
+    parts_left: &mut usize,
+) -> BTreeMap<Step<'a>, Part<'a>> {
+    let mut parts = BTreeMap::<_, Part<'_>>::new();
+    while let Some(ty) = types.pop().filter(|_| *parts_left > 0) {
+        let mut add = |step, ty, optional: Option<&'a Field>| {
+            let part = parts.entry(step).or_default();
+            part.types.push(ty);
+            part.optional = part.optional.or(optional);
+            *parts_left = parts_left.saturating_sub(1);
+        };
+        match &ty.shape {
+            Shape::Nullable(inner) => types.push(inner),
+            Shape::Union(members) => types.extend(members),
+            Shape::List(item) | Shape::Map(item) => add(Step::Items, &**item, None),
+            Shape::Tuple(items) => items.iter().for_each(|item| add(Step::Items, item, None)),
+            Shape::Record(id) => {
+                for field in &description[*id].fields {
+                    let is_optional = field.optional || field.default.is_some();
+                    add(Step::Field(&field.name), &field.ty, is_optional.then_some(field));
+                }
+            }
+            _ => {}
+        }
+    }
+    parts
+}
+
+fn has_value(value: &Value, steps: &[Step<'_>], default: Option<&Value>) -> bool {
+    let Some((step, rest)) = steps.split_first() else { return !value.is_null() && Some(value) != default };
+    let has = |part| has_value(part, rest, default);
+    match (step, value) {
+        (Step::Field(name), _) => value.get(name).is_some_and(has),
+        (Step::Items, Value::Array(items)) => items.iter().any(has),
+        (Step::Items, Value::Object(entries)) => entries.values().any(has),
+        (Step::Items, _) => false,
+    }
 }

@@ -27,7 +27,7 @@ const KEY_CHARS_MAX: usize = 100;
 pub enum RowProblemKind {
     /// Reading the row would trap.
     Misfit,
-    /// The new version has no such table.
+    /// The new version has no such table, or none of its methods can reach the row's routing key.
     LeftBehind,
     /// The row lacks an indexed field that has a default, so reads would show a value that the index omits.
     Unindexed,
@@ -57,8 +57,37 @@ pub struct RowCheck<'a> {
     /// The tables at risk by name, each with its new definition if there is one.
     tables: BTreeMap<&'a [u8], Option<&'a Table>>,
     erased: BTreeMap<&'a [u8], ErasedFields<'a>>,
+    lost_routes: Option<LostRoutes>,
     problems: BTreeMap<(Vec<u8>, RowProblemKind), RowProblem>,
     rows: u64,
+}
+
+/// The routing keys that the methods of the old version could reach, and those of the new one cannot.
+#[derive(Clone, Copy)]
+enum LostRoutes {
+    Empty,
+    AllOthers,
+}
+
+impl LostRoutes {
+    fn find(old: &Description, new: &Description) -> Option<Self> {
+        if old.is_routed() && !new.is_routed() {
+            return Some(Self::AllOthers);
+        }
+        (old.has_unrouted_method() && new.is_routed() && !new.has_unrouted_method()).then_some(Self::Empty)
+    }
+
+    fn message(self, routing_key: &[u8]) -> Option<&'static str> {
+        match (self, routing_key) {
+            (Self::Empty, []) => Some(
+                "has no routing key, but every method of the new version has one; export it, and import it into a new group with --routing-column",
+            ),
+            (Self::AllOthers, [_, ..]) => Some(
+                "has a routing key, but no method of the new version has one; keep the routing keys of the methods",
+            ),
+            _ => None,
+        }
+    }
 }
 
 impl<'a> RowCheck<'a> {
@@ -68,26 +97,34 @@ impl<'a> RowCheck<'a> {
         let (mut tables, mut erased) = (BTreeMap::new(), BTreeMap::new());
         let (mut steps_left, new_tables) = (crate::compare::STEPS_MAX, new.tables.iter());
         let new_tables: BTreeMap<_, _> = new_tables.map(|table| (&table.name, table)).collect();
+        let lost_routes = LostRoutes::find(old, new);
         for table in &old.tables {
             let next = new_tables.get(&table.name).copied();
             if next.is_none_or(|next| {
                 old.state_version != new.state_version
+                    || lost_routes.is_some()
                     || rows_may_differ((old, table), (new, next), &mut steps_left)
                     || defaulted_fields(new, next)
                         .any(|field| !defaulted_fields(old, table).any(|old| old == field))
             }) {
                 tables.insert(table.name.as_bytes(), next);
             }
-            let migrated = next.filter(|_| old.state_version != new.state_version);
-            if let Some(fields) = migrated.and_then(|next| ErasedFields::new((old, table), (new, next))) {
-                erased.insert(table.name.as_bytes(), fields);
+            if let Some(next) = next.filter(|_| old.state_version != new.state_version) {
+                erased.insert(table.name.as_bytes(), ErasedFields::new((old, table), (new, next)));
             }
         }
         if old.state_version != new.state_version {
             // The migration may fill a new table, or an earlier version may have left rows in it.
             tables.extend(new.tables.iter().map(|table| (table.name.as_bytes(), Some(table))));
         }
-        (!tables.is_empty()).then_some(Self { new, tables, erased, problems: BTreeMap::new(), rows: 0 })
+        (!tables.is_empty()).then_some(Self {
+            new,
+            tables,
+            erased,
+            lost_routes,
+            problems: BTreeMap::new(),
+            rows: 0,
+        })
     }
 
     /// Returns the store keys that hold rows.
@@ -111,12 +148,17 @@ impl<'a> RowCheck<'a> {
         let Some((position, name, row_key)) = split_row(key) else { return Ok(()) };
         let Some(&table) = self.tables.get(&name[..]) else { return Ok(()) };
         self.rows += 1;
-        let row_name = || row_name(table, position.get(hash_bytes..).unwrap_or_default(), row_key);
+        let routing_key = position.get(hash_bytes..).unwrap_or_default();
+        let row_name = || row_name(table, routing_key, row_key);
         let row = table.and_then(|_| serde_json::from_slice(value).ok());
         if let Some(erased) = self.erased.get_mut(&name[..]) {
             erased.visit(row.as_ref().unwrap_or(&Value::Null), stored, row_name)?;
         }
-        if let Some((kind, path, message)) = self.examine(table, row_key, row.as_ref(), value.len()) {
+        let problem = match self.lost_routes.and_then(|lost| lost.message(routing_key)) {
+            Some(message) => Some((RowProblemKind::LeftBehind, String::new(), message.to_owned())),
+            None => self.examine(table, row_key, row.as_ref(), value.len()),
+        };
+        if let Some((kind, path, message)) = problem {
             let problem = self.problems.entry((name, kind)).or_insert_with_key(|(name, _)| {
                 let table = String::from_utf8_lossy(name).into();
                 RowProblem { kind, table, rows: 0, row: row_name(), path, message }
@@ -144,9 +186,9 @@ impl<'a> RowCheck<'a> {
     #[must_use]
     pub fn finish(mut self) -> (u64, Vec<RowProblem>) {
         for (name, fields) in self.erased {
-            let Some(Erased { field, rows, first_row: row }) = fields.first() else { continue };
+            let Some(erased) = fields.first() else { continue };
             let (kind, table) = (RowProblemKind::ErasedField, String::from_utf8_lossy(name).into());
-            let path = format!("row{}", field_path(&field.name));
+            let (path, Erased { rows, first_row: row, .. }) = (format!("row{}", erased.path()), erased);
             let message =
                 "has a value, but no migrated row of its range has one; does the migration's old type lack it?".into();
             self.problems.insert((name.to_vec(), kind), RowProblem { kind, table, rows, row, path, message });

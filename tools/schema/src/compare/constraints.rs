@@ -1,6 +1,9 @@
 //! Decides whether one set of JSON Schema validation keywords implies another keyword.
 
-use crate::Constraints;
+use crate::{
+    Constraints,
+    fit::{SIGNED_PATTERN, UNSIGNED_PATTERN},
+};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -19,6 +22,10 @@ pub(super) fn implies(given: &Constraints, keyword: &str, required: &Value) -> b
         "minLength" | "minItems" | "minProperties" => holds(keyword, f64::ge),
         "maxLength" | "maxItems" | "maxProperties" => holds(keyword, f64::le),
         "multipleOf" => holds(keyword, |given, required| given % required == 0.0),
+        "propertyNames" => {
+            given.get(keyword).is_some_and(|names| names["pattern"] == UNSIGNED_PATTERN)
+                && *required == serde_json::json!({"pattern": SIGNED_PATTERN})
+        }
         "enum" => {
             let set = |values: &Value| {
                 Some(values.as_array()?.iter().map(Value::to_string).collect::<BTreeSet<_>>())

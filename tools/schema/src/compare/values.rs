@@ -146,7 +146,9 @@ impl<'a> ValueComparison<'a> {
             if !self.charge(keyword.len() + given.len() + needed.len()) {
                 return;
             }
-            if !implies(&written.constraints, keyword, required) {
+            // Every integer is within the range of a 32-bit float.
+            let is_integer_as_float = written.shape == Shape::Integer && keyword == "format";
+            if !is_integer_as_float && !implies(&written.constraints, keyword, required) {
                 if read.shape == Shape::Any {
                     return self.report(path, "changed in a way that cannot be compared");
                 }

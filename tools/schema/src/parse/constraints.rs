@@ -1,7 +1,7 @@
 //! Extracts the validation keywords that matter when two versions are compared.
 
 use crate::{Shape, Type};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const SAFE_INTEGER_MAX: f64 = 9_007_199_254_740_991.0;
 /// The number of JSON types, and so the maximum number of alternatives in a `type` array.
@@ -29,7 +29,7 @@ pub(super) fn add(ty: &mut Type, schema: &Value) {
         let has_no_effect = |value: &Value| match keyword {
             "minLength" | "minItems" | "minProperties" => *value == 0,
             "uniqueItems" => *value == false,
-            "propertyNames" => *value == serde_json::json!({"type": "string"}),
+            "propertyNames" => *value == json!({"type": "string"}),
             _ => false,
         };
         if let Some(value) = schema.get(keyword).filter(|value| !has_no_effect(value)) {
@@ -42,6 +42,14 @@ pub(super) fn add(ty: &mut Type, schema: &Value) {
     // zod uses `allOf` to list several patterns for one string.
     if ty.shape == Shape::Text && schema["allOf"].as_array().is_some_and(|all| all.len() > 1) {
         ty.constraints.insert("allOf".to_owned(), schema["allOf"].clone());
+    }
+    if ty.shape == Shape::Float && schema["format"] == "float" {
+        ty.constraints.insert("format".to_owned(), schema["format"].clone());
+    }
+    // schemars describes a map with integer keys in this way.
+    let key_pattern = schema["patternProperties"].as_object().and_then(|patterns| patterns.keys().next());
+    if let (Shape::Map(_), Some(pattern)) = (&ty.shape, key_pattern) {
+        ty.constraints.entry("propertyNames".to_owned()).or_insert(json!({"pattern": pattern}));
     }
     if ty.shape == Shape::Integer {
         add_integer_bounds(ty, schema);

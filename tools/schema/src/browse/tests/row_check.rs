@@ -82,8 +82,43 @@ fn new_table_is_checked_after_a_migration() {
 }
 
 #[test]
+fn rows_under_routing_keys_that_no_method_reaches_are_left_behind() {
+    let mut group = Group { is_hashed: true, ..Group::default() };
+    for route in ["", "berlin"] {
+        put(&mut group, route, "t", "a", "{}");
+    }
+    let version = |routed: &[bool]| {
+        let (args, mut version) = (record(&json!({"city": {"type": "string"}})), json!({"format": 1}));
+        version["tables"]["t"] = table(&json!({}));
+        for (number, is_routed) in routed.iter().enumerate() {
+            let method = &mut version["commands"][format!("m{number}")];
+            *method = json!({"args": args, "result": {}});
+            if *is_routed {
+                method["routingKey"] = "city".into();
+            }
+        }
+        Description::parse(version.to_string().as_bytes()).expect("valid")
+    };
+    let mixed = version(&[true, false]);
+    assert!(RowCheck::new(&mixed, &version(&[false, true])).is_none());
+    for (routed, expected) in [(true, r#""a""#), (false, r#""a" under the routing key "berlin""#)] {
+        let new = version(&[routed; 2]);
+        let mut check = RowCheck::new(&mixed, &new).expect("the table is at risk");
+        for (key, value) in &group.pairs {
+            check.visit(key, value, group.position(b"").len(), || Err(())).expect("not read");
+        }
+        let found = check.finish().1.into_iter().map(|found| (found.kind, found.row, found.rows));
+        assert_eq!(Vec::from_iter(found), [(RowProblemKind::LeftBehind, expected.to_owned(), 1)]);
+    }
+}
+
+#[test]
 fn field_that_a_migration_erases_from_all_rows_is_reported() {
-    let row = json!({"type": "object", "properties": {"note": {"type": "string"}, "tier": {"default": 0}}});
+    const FLOOR: &str = r#"{"lines":["a",{"floor":3}]}"#;
+    let line = json!({"anyOf": [{"type": "string"}, {"type": "object", "properties": {"floor": {}}}]});
+    let fields = json!({"note": {"type": "string"}, "tier": {"default": 0}, "tree": {"$ref": "#/$defs/A"},
+        "lines": {"type": "array", "items": line}});
+    let row = json!({"type": "object", "properties": fields, "required": ["lines"]});
     let old = description(&json!({"t": table(&row)}));
     let new = Description { state_version: 1, ..old.clone() };
     let group = |rows: [&str; 3]| {
@@ -91,17 +126,18 @@ fn field_that_a_migration_erases_from_all_rows_is_reported() {
         ["a", "b", "c"].into_iter().zip(rows).for_each(|(key, row)| put(&mut group, "", "t", key, row));
         group
     };
-    let stored = group(["{}", r#"{"note":"x","tier":1}"#, r#"{"note":"y"}"#]);
+    let stored = group([FLOOR, r#"{"note":"x","tier":1}"#, r#"{"note":"y"}"#]);
     for (migrated, expected) in [
-        (["{}", r#"{"tier":1}"#, "{}"], r#"row.note of "b" x2"#),
-        (["{}", r#"{"note":"x","tier":0}"#, "{}"], r#"row.tier of "b" x1"#),
-        ([r#"{"note":"moved","tier":1}"#, "{}", "{}"], ""),
+        ([FLOOR, r#"{"tier":1}"#, "{}"], r#"row.note of "b" x2"#),
+        ([FLOOR, r#"{"note":"x","tier":0}"#, "{}"], r#"row.tier of "b" x1"#),
+        ([r#"{"lines":["a",{}]}"#, r#"{"note":"x","tier":1}"#, "{}"], r#"row.lines[].floor of "a" x1"#),
+        ([r#"{"note":"moved","tier":1}"#, FLOOR, "{}"], ""),
     ] {
         let mut check = RowCheck::new(&old, &new).expect("the table is at risk");
         for (key, value) in &group(migrated).pairs {
             check.visit(key, value, 0, || Ok::<_, ()>(stored.pairs.get(key).cloned())).expect("read");
         }
-        let problems = check.finish().1.into_iter();
+        let problems = check.finish().1.into_iter().filter(|found| found.kind == RowProblemKind::ErasedField);
         let found: Vec<_> =
             problems.map(|found| format!("{} of {} x{}", found.path, found.row, found.rows)).collect();
         assert_eq!(found.concat(), expected);
@@ -112,9 +148,24 @@ fn field_that_a_migration_erases_from_all_rows_is_reported() {
 fn each_kind_of_value_is_checked() {
     let (integer, string) = (json!({"type": "integer"}), json!({"type": "string"}));
     let format = |format: &str| json!({"type": "string", "format": format});
+    let keyed = |pattern: &str| json!({"type": "object", "patternProperties": {pattern: {}}});
     let deep = r#"{"next":{"a":"#.repeat(40) + "1" + &"}}".repeat(40);
     for (ty, fitting, misfit, expected) in [
         (integer.clone(), "3", "3.5", "row is 3.5, not integer"),
+        (json!({"type": "number", "format": "float"}), "3e38", "-4e38", r#"its format is "float""#),
+        (
+            keyed(r"^\d+$"),
+            r#"{"1":1}"#,
+            r#"{"-1":1}"#,
+            r#"has the key "-1", which is not an unsigned integer"#,
+        ),
+        (keyed(r"^-?\d+$"), r#"{"-1":1}"#, r#"{"a":1}"#, "which is not an integer"),
+        (
+            json!({"type": "object", "propertyNames": {"enum": ["a"]}}),
+            r#"{"a":1}"#,
+            r#"{"b":1}"#,
+            "not in its enum",
+        ),
         (integer.clone(), "-9007199254740991", "9007199254740992", "within ±2^53"),
         (json!({"type": "integer", "multipleOf": 5}), "10", "7", "its multipleOf is 5"),
         (json!({"type": "number", "multipleOf": 0.1}), "0.3", "0.35", "its multipleOf is 0.1"),
