@@ -51,7 +51,7 @@ pub enum CaseFailure {
     /// The case fails only if the state is saved and loaded after each entry.
     #[error(
         "{0}\n    this fails only when the state is saved and loaded after each entry, as a group does at \
-         checkpoints: `save` omits part of the state, or `load` does not restore it"
+         checkpoints: check that `save` writes the whole state, and that `load` restores it"
     )]
     AfterCheckpoints(Box<CaseFailure>),
     /// The case passes in a single range, but fails while the ranges of a sharded group split and merge.

@@ -5,7 +5,8 @@ use bytes::Bytes;
 use quorate_replica::in_memory::{InMemoryReplica, MemoryDisk, MemoryLog, group};
 use quorate_replica::interception::{CallKind, InterceptedPlugin, Interceptor};
 use quorate_replica::ports::{
-    Call, Callback, Event, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine, Plugin, StateStore,
+    Call, CallFailure, Callback, Event, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine, Plugin,
+    StateStore,
 };
 use quorate_replica::tables::Outbox;
 use quorate_replica::{
@@ -30,6 +31,8 @@ pub struct ScriptReplica {
     route: Option<Route>,
     /// Whether a checkpoint entry is appended after each entry.
     takes_checkpoints: bool,
+    /// Why the first of those checkpoints that failed did so.
+    pub(crate) checkpoint_failure: Option<CallFailure>,
     /// Collects the emitted events, if it is set.
     pub(crate) events: Option<Vec<Event>>,
 }
@@ -82,6 +85,7 @@ impl ScriptReplica {
             caller: None,
             route: None,
             takes_checkpoints,
+            checkpoint_failure: None,
             events: None,
         })
     }
@@ -91,8 +95,11 @@ impl ScriptReplica {
         if let Some(events) = &mut self.events {
             events.extend(result.commands.iter().flat_map(|call| &call.events).cloned());
         }
-        if self.takes_checkpoints {
-            self.inner.append(EntryBody::Checkpoint { time_ms: self.time_ms })?;
+        if self.takes_checkpoints
+            && let Some(CheckpointResult::Failed(failure)) =
+                self.inner.append(EntryBody::Checkpoint { time_ms: self.time_ms })?.checkpoint
+        {
+            self.checkpoint_failure.get_or_insert(failure);
         }
         Ok(result)
     }

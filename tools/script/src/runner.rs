@@ -12,7 +12,7 @@ use crate::{
     StepLog, Violation, ViolationKind,
 };
 use bytes::Bytes;
-use quorate_replica::ports::{Call, GroupLimits, LogLine, Plugin};
+use quorate_replica::ports::{Call, CallFailure, GroupLimits, LogLine, Plugin};
 use quorate_replica::{CheckpointResult, ReplicaFault};
 use quorate_types::{Caller, MachineKind, PluginDigest};
 use states::{load, migrate};
@@ -126,6 +126,18 @@ fn run_steps(
                 CaseFailure::StepMismatch { case: case.name.clone(), step: index + 1, action, reason }
             }
         })?;
+        if let Some(failure) =
+            scenario.groups.replicas().find_map(|replica| replica.checkpoint_failure.take())
+        {
+            let (action, reason) =
+                (describe_step(setups, case, index), describe_checkpoint_failure(&failure));
+            return Err(CaseFailure::StepMismatch {
+                case: case.name.clone(),
+                step: index + 1,
+                action,
+                reason,
+            });
+        }
     }
     for replica in scenario.groups.replicas() {
         let is_state_equal = replica.restart();
@@ -213,9 +225,7 @@ fn perform(
             }
         }
         Step::Checkpoint => match replica.checkpoint()? {
-            Some(CheckpointResult::Failed(failure)) => {
-                Err(format!("failed to save or load the state: {failure}"))
-            }
+            Some(CheckpointResult::Failed(failure)) => Err(describe_checkpoint_failure(&failure)),
             Some(CheckpointResult::Taken(_)) => {
                 let saved = replica.saved_state().unwrap_or_default();
                 match &expected.saved {
@@ -255,6 +265,10 @@ fn perform(
             check_calls(expected, &[call])
         }
     })
+}
+
+pub(crate) fn describe_checkpoint_failure(failure: &CallFailure) -> String {
+    format!("failed to save or load the state: {failure}")
 }
 
 /// Delivers and answers messages, oldest first. The expected outcomes are those at the receivers.

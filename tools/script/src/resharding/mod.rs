@@ -4,11 +4,15 @@ mod differences;
 mod messages;
 
 use crate::{Case, CaseFailure, GroupSetup, PluginUnderTest, ReshardingError, Script, ScriptGroups, Step};
-use crate::{data::DisplayBytes, groups::WHOLE_STATE_BYTES, runner::describe_step};
+use crate::{
+    data::DisplayBytes,
+    groups::WHOLE_STATE_BYTES,
+    runner::{describe_checkpoint_failure, describe_step},
+};
 use bytes::Bytes;
 use differences::{compare_calls, compare_timers};
 use quorate_replica::ports::{Call, GroupLimits, Outcome};
-use quorate_replica::{Random, ReplicaFault};
+use quorate_replica::{CheckpointResult, Random, ReplicaFault};
 use quorate_schema::{DESCRIBE_QUERY, Description, request::routing_key};
 use quorate_types::{Caller, Partitioning};
 
@@ -220,7 +224,9 @@ impl Comparison {
                     "a range reached a different state after a restart".into(),
                 ));
             }
-            range.checkpoint()?;
+            if let Some(CheckpointResult::Failed(failure)) = range.checkpoint()? {
+                return Err(ReshardingError::Plugin(describe_checkpoint_failure(&failure)));
+            }
         }
         Ok(())
     }

@@ -124,3 +124,14 @@ fn plugin_that_omits_state_from_save_is_detected_without_checkpoint_step_in_scri
         r#"case "counts", step 2 (apply "b"): expected the reply "2 at 3", found the reply "1 at 3""#;
     assert_eq!(failure.to_string(), expected);
 }
+
+#[test]
+fn failed_save_or_load_is_detected_without_checkpoint_step_in_script() {
+    for command in ["break-save", "break-load"] {
+        let (result, _) = run_with_logs(&format!("{{ apply = '{command}' }}, {{ apply = 'mend' }}"));
+        let failures = result.unwrap_err();
+        let [CaseFailure::AfterCheckpoints(failure)] = failures.as_slice() else { panic!("{failures:?}") };
+        let expected = format!("step 1 (apply \"{command}\"): failed to save or load the state");
+        assert!(failure.to_string().contains(&expected), "{failure}");
+    }
+}
