@@ -94,7 +94,7 @@ impl AuthContext {
     }
 
     /// A plugin's text may quote any of the tenant's data.
-    fn hides_plugin_text(&self) -> bool {
+    pub(super) fn hides_plugin_text(&self) -> bool {
         self.is_namespace_token() || self.is_operator()
     }
 

@@ -44,7 +44,7 @@ mod tests;
 pub use check::{CheckedPlugin, PluginLimits, newest_execution_version, requests_timer_retries};
 pub use code_cache::CodeCacheConfig;
 pub use config::EngineConfig;
-pub use diagnostics::{Diagnostics, Frame, Profile, TableUse};
+pub use diagnostics::{Diagnostics, Frame, Profile, Profiled, TableUse};
 pub use engine::{Engine, EngineError};
 pub use fingerprint::{EngineFingerprint, WASMTIME_VERSION};
 #[cfg(any(test, fuzzing))]

@@ -242,4 +242,8 @@ impl<I: Interceptor> Instance for InterceptedInstance<I> {
     fn take_logs(&mut self) -> Vec<LogLine> {
         self.instance.take_logs()
     }
+
+    fn take_trap(&mut self) -> Option<(&'static str, Trap)> {
+        self.instance.take_trap()
+    }
 }

@@ -127,6 +127,12 @@ impl RangeState {
         (is_open && self.outgoing.is_none()).then_some(SliceId { resharding, number: moved + 1 })
     }
 
+    /// Returns why the range cannot take back its outgoing slice, after it has tried to.
+    #[must_use]
+    pub fn stuck_slice_failure(&self) -> Option<&ReshardingFailure> {
+        self.outgoing.as_ref().and(self.progress.failure.as_ref())
+    }
+
     /// Returns the highest resharding number that this range has seen.
     #[must_use]
     pub fn newest_resharding(&self) -> u64 {

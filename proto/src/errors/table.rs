@@ -757,9 +757,10 @@ errors! {
     /// The snapshot failed. The log is retained, and the snapshot is retried as the log grows.
     SNAPSHOT_FAILED {
         code: FAILED_PRECONDITION,
-        cause: "the plugin could not save its state, or the host could not write it",
-        remedy: "check the node's log; fix the plugin's `save` or `load`, or use `quorate group set` to raise the limit that \
-            it exceeded: `fuel_per_snapshot`, `memory_bytes_max` or `snapshot_bytes_max`",
+        cause: "the plugin could not save its state or load what it saved, or the host could not write it",
+        remedy: "find the call and its limit with `quorate group logs --traps`, or else in the node's log; fix the plugin's \
+            `save` or `load`, or use `quorate group set` to raise `fuel_per_snapshot`, `memory_bytes_max` or \
+            `snapshot_bytes_max`",
     }
     /// The node is unavailable, because it cannot write to its disk or has lost written data.
     STORAGE_FAILED {
@@ -882,8 +883,8 @@ errors! {
         code: FAILED_PRECONDITION,
         cause: "verifications run one at a time, and replay the commands since the latest snapshot on an \
             in-memory copy of the group",
-        remedy: "try again in a moment, or upgrade without --verify; if the group's version has just changed, run \
-            `quorate group snapshot GROUP` first",
+        remedy: "try again in a moment, or upgrade without --verify; if the group's version has just changed, a \
+            cluster operator must run `quorate group snapshot GROUP` first",
     }
     /// The uploaded data does not match the upload's header.
     UPLOAD_BROKEN {

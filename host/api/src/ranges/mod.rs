@@ -50,7 +50,10 @@ impl Api {
         });
         let reshardings = reshardings.into_iter().map(|view| v1::Resharding {
             moved_bytes: view.moved_bytes,
-            waits_for: view.waits_for,
+            waits_for: match view.stuck_slice_failure.filter(|_| !auth.hides_plugin_text()) {
+                Some(failure) => format!("{} ({failure})", view.waits_for),
+                None => view.waits_for,
+            },
             ..messages::resharding(&name, &view.resharding)
         });
         let finished =

@@ -19,8 +19,8 @@ pub use profile::{Profile, TableUse};
 pub use stack::Frame;
 pub(crate) use trace::{CallTrace, Subject};
 
-use crate::Labels;
-use quorate_types::PluginDigest;
+use crate::{Labels, state::Phase};
+use quorate_types::{PluginDigest, Position};
 use std::{
     collections::BTreeMap,
     num::NonZeroUsize,
@@ -38,15 +38,46 @@ pub struct Diagnostics(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     labels: Labels,
-    profiled_from: Option<u64>,
+    profiled: Profiled,
     profiles: Mutex<BTreeMap<PluginDigest, Profile>>,
+    replayed: Mutex<LatestCalls>,
+}
+
+/// The index and ordinal of each plugin's latest call of each kind.
+type LatestCalls = BTreeMap<(PluginDigest, &'static str), (u64, u32)>;
+
+/// The calls that an engine profiles.
+#[derive(Clone, Copy, Debug)]
+pub enum Profiled {
+    Nothing,
+    Everything,
+    /// All queries, and the other calls of one group's log from `first_index` on. Each of those counts once, although a
+    /// memory machine repeats them to rebuild its instance.
+    Replay {
+        first_index: u64,
+    },
 }
 
 impl Diagnostics {
-    /// With `profiled_from`, the engine also profiles all queries, and all other calls from that log index on.
     #[must_use]
-    pub fn new(labels: Labels, profiled_from: Option<u64>) -> Self {
-        Self(Arc::new(Shared { labels, profiled_from, profiles: Mutex::default() }))
+    pub fn new(labels: Labels, profiled: Profiled) -> Self {
+        Self(Arc::new(Shared { labels, profiled, profiles: Mutex::default(), replayed: Mutex::default() }))
+    }
+
+    /// Decides whether a call that is starting is profiled.
+    fn admit(&self, plugin: PluginDigest, phase: Phase, position: Position) -> bool {
+        match (self.0.profiled, phase) {
+            (Profiled::Nothing, _) | (_, Phase::StateVersion) => false,
+            (Profiled::Everything, _) | (_, Phase::Query) => true,
+            (Profiled::Replay { first_index }, _) => {
+                let mut replayed = self.0.replayed.lock().unwrap_or_else(PoisonError::into_inner);
+                let (latest, at) =
+                    (replayed.entry((plugin, phase.name())).or_default(), (position.index, position.ordinal));
+                let is_new = at > *latest;
+                *latest = at.max(*latest);
+                is_new && position.index >= first_index
+            }
+        }
     }
 
     /// Takes the profile of each plugin that has run.

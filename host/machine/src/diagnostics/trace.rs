@@ -5,10 +5,7 @@ use super::{
     sampler::{Need, Sampler},
     stack::{self, Line},
 };
-use crate::{
-    Labels,
-    state::{HostState, Phase},
-};
+use crate::{Labels, state::HostState};
 use bytes::Bytes;
 use quorate_replica::{FIRST_UPGRADE_TIMER, REPEATED_UPGRADE_TIMER, ports::Trap};
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
@@ -20,8 +17,7 @@ use wasmtime::{
 const TABLES_MAX: usize = 5;
 /// The name for all keys that belong to no table.
 const RAW_KEYS: &str = "(store)";
-const NO_NAMES: &str =
-    "no stack, because the plugin has no function names: rebuild it with `quorate plugin build`";
+const NO_NAMES: &str = "no stack, because the plugin has no function names: rebuild it with `quorate plugin build`, without stripping it";
 
 /// The input of a call.
 #[derive(Clone, Copy)]
@@ -64,11 +60,7 @@ impl CallTrace {
             Subject::Timer(id) => (Some(format!("timer {id}")), Some(id)),
             Subject::Other => (None, None),
         };
-        let is_profiled = shared.profiled_from.is_some_and(|first_index| match phase {
-            Phase::StateVersion => false,
-            Phase::Query => true,
-            _ => position.index >= first_index,
-        });
+        let is_profiled = inspector.diagnostics.admit(inspector.plugin, *phase, *position);
         let trace = Self {
             inspector: inspector.clone(),
             memory,

@@ -51,6 +51,8 @@ pub(crate) struct WasmInstance {
     sandbox: SandboxLease,
     /// The fuel that the last call used, even if it trapped.
     fuel_used: u64,
+    /// See [`Instance::take_trap`].
+    logged_trap: Option<(&'static str, Trap)>,
 }
 
 /// The context and the resource limits of one call into a plugin.
@@ -61,6 +63,19 @@ struct CallOptions<'a> {
     fuel: u64,
     ticks: u64,
     watchdog: WatchdogAction,
+}
+
+impl CallOptions<'_> {
+    /// Names the call if its trap's message can become replicated state, as in an upgrade or a resharding.
+    fn replicated_name(&self) -> Option<&'static str> {
+        match (self.phase, self.subject) {
+            (Phase::Apply, Subject::Timer(FIRST_UPGRADE_TIMER | REPEATED_UPGRADE_TIMER)) => {
+                Some("upgrade timer")
+            }
+            (Phase::Apply | Phase::Answer | Phase::Query | Phase::Lifecycle { .. }, _) => None,
+            (phase, _) => Some(phase.name()),
+        }
+    }
 }
 
 pub(crate) use lease::Purpose;
@@ -80,6 +95,7 @@ impl WasmInstance {
             plugin,
             sandbox,
             fuel_used: 0,
+            logged_trap: None,
         }))
     }
 
@@ -147,25 +163,21 @@ impl WasmInstance {
             Err(error) => {
                 let mut trap = classify(&error, store.data_mut(), options.watchdog)?;
                 CallTrace::end(store, self.fuel_used, Some(&error));
+                let advice = advice::for_trap(&trap, &error, self.sandbox.store.data(), options.fuel);
+                self.logged_trap = options.replicated_name().map(|call| {
+                    (call, Trap { kind: trap.kind, message: format!("{}{advice}", trap.message) })
+                });
                 if self.may_advise(options) {
-                    trap.message += &advice::for_trap(&trap, &error, self.sandbox.store.data(), options.fuel);
+                    trap.message += &advice;
                 }
                 Ok(Err(trap))
             }
         }
     }
 
-    /// Whether a trap's message may say more than in the first release. That of an upgrade or a resharding becomes part of
-    /// the replicated state, which a local run discards.
+    /// Whether a trap's message may say more than in the first release. A local run discards the replicated state.
     fn may_advise(&self, options: &CallOptions<'_>) -> bool {
-        let is_replicated = match options.phase {
-            Phase::Apply => {
-                matches!(options.subject, Subject::Timer(FIRST_UPGRADE_TIMER | REPEATED_UPGRADE_TIMER))
-            }
-            Phase::Answer | Phase::Query | Phase::Lifecycle { .. } => false,
-            _ => true,
-        };
-        !is_replicated || self.plugin.inspector.is_some()
+        options.replicated_name().is_none() || self.plugin.inspector.is_some()
     }
 
     /// Returns the trap for a reply or rejection of `bytes`, which exceeds the group's limit.
@@ -222,12 +234,16 @@ impl WasmInstance {
     }
 
     /// Adds the plugin's logged errors to the trap of the last call, and what diagnostics know about it.
-    fn explain(&self, trap: Trap, logs: &[LogLine]) -> Trap {
-        let mut trap = with_log_excerpt(trap, logs);
-        if let Some(trace) = &self.sandbox.store.data().trace {
-            trace.explain(&mut trap);
-        }
-        trap
+    fn explain(&mut self, trap: Trap, logs: &[LogLine]) -> Trap {
+        let explain = |trap| {
+            let mut trap = with_log_excerpt(trap, logs);
+            if let Some(trace) = &self.sandbox.store.data().trace {
+                trace.explain(&mut trap);
+            }
+            trap
+        };
+        self.logged_trap = self.logged_trap.take().map(|(call, logged)| (call, explain(logged)));
+        explain(trap)
     }
 
     /// Returns the options for a command or a timer, which may change replicated state.
@@ -501,6 +517,10 @@ impl Instance for WasmInstance {
 
     fn take_logs(&mut self) -> Vec<LogLine> {
         self.sandbox.store.data_mut().take_logs()
+    }
+
+    fn take_trap(&mut self) -> Option<(&'static str, Trap)> {
+        self.logged_trap.take()
     }
 }
 

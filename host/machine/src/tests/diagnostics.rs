@@ -1,7 +1,7 @@
 //! Tests of the stacks and profiles of local runs.
 
 use super::kit::{Guest, MapView, apply, expect_trap, group, position_at, small_config};
-use crate::{Diagnostics, Engine, EngineConfig, Labels, Profile};
+use crate::{Diagnostics, Engine, EngineConfig, Labels, Profile, Profiled};
 use bytes::Bytes;
 use quorate_replica::{
     Overlay,
@@ -59,7 +59,8 @@ fn trap_shows_its_stack_method_and_table_operations() {
             (call $get (i32.const 0) (i32.const 2) (i32.const 64)) (call $spin))"#;
     let guest = Guest::store().module(functions).apply("(call $outer) unreachable");
     for version in ExecutionVersion::ALL {
-        let mut instance = start(&guest, Some(&Diagnostics::new(LABELS, None)), version, 100_000);
+        let mut instance =
+            start(&guest, Some(&Diagnostics::new(LABELS, Profiled::Nothing)), version, 100_000);
         let store = Overlay::new(MapView::from_pairs(&[]), &GroupLimits::default());
         let (call, _) = instance.apply(position_at(10), &Bytes::from("wait"), store).expect("no fault");
         let lines: Vec<_> = expect_trap(&call).1.lines().skip(1).map(str::trim).collect();
@@ -75,7 +76,7 @@ fn trap_shows_its_stack_method_and_table_operations() {
 fn two_loops_show_their_ratio_of_three_to_one() {
     for body in ["", "(drop (call $leaf))", "(drop (call $random))"] {
         for (rounds, iterations) in [(1, 20_000), (1_000, 50)] {
-            let diagnostics = Diagnostics::new(LABELS, Some(0));
+            let diagnostics = Diagnostics::new(LABELS, Profiled::Everything);
             let guest = two_loops(body, rounds, iterations);
             let call =
                 apply(start(&guest, Some(&diagnostics), ExecutionVersion::LATEST, 1 << 30).as_mut(), b"run");
@@ -99,7 +100,7 @@ fn diagnostics_change_neither_outcomes_nor_fuel() {
     for version in ExecutionVersion::ALL {
         let run =
             |diagnostics, fuel| summary(apply(start(&working, diagnostics, version, fuel).as_mut(), b"run"));
-        let (diagnostics, (_, needed)) = (Diagnostics::new(LABELS, Some(0)), run(None, 1 << 30));
+        let (diagnostics, (_, needed)) = (Diagnostics::new(LABELS, Profiled::Everything), run(None, 1 << 30));
         for fuel in [needed / 2, needed, needed + 1] {
             assert_eq!(run(Some(&diagnostics), fuel), run(None, fuel), "with {fuel} of {needed}");
         }
@@ -107,11 +108,15 @@ fn diagnostics_change_neither_outcomes_nor_fuel() {
 }
 
 #[test]
-fn commands_before_the_first_index_are_not_profiled() {
-    let diagnostics = Diagnostics::new(LABELS, Some(11));
-    let mut instance = start(&Guest::store(), Some(&diagnostics), ExecutionVersion::LATEST, 100_000);
-    for (index, command) in [(10, "early"), (11, "late")] {
-        instance.apply(position_at(index), &Bytes::from(command), Overlay::empty()).expect("no fault");
+fn replay_profiles_each_command_from_the_first_index_once() {
+    let diagnostics = Diagnostics::new(LABELS, Profiled::Replay { first_index: 11 });
+    // The second instance is rebuilt, and then goes on.
+    for commands in [&["early", "late"][..], &["early", "late", "last"]] {
+        let mut instance = start(&Guest::store(), Some(&diagnostics), ExecutionVersion::LATEST, 100_000);
+        for (index, command) in (10..).zip(commands) {
+            instance.apply(position_at(index), &Bytes::from(*command), Overlay::empty()).expect("no fault");
+        }
     }
-    assert!(diagnostics.take_profiles()[0].calls.keys().eq(["method late"]));
+    let calls = diagnostics.take_profiles().remove(0).calls;
+    assert_eq!(Vec::from_iter(calls), [("method last".to_owned(), 1), ("method late".to_owned(), 1)]);
 }

@@ -213,11 +213,14 @@ impl ApplyInstance {
         Ok(self.save(at, Box::new(counter.clone()))?.ok().map(|()| counter.bytes()))
     }
 
-    /// Forwards the log lines of the call that has just finished to the sink.
-    fn write_logs(&mut self, at: Position) {
+    /// Forwards the log lines and the trap of the call that has just finished to the sink.
+    pub(crate) fn write_logs(&mut self, at: Position) {
         let lines = self.instance.take_logs();
         if !lines.is_empty() {
             self.log_sink.write(at.index, &lines);
+        }
+        if let Some((call, trap)) = self.instance.take_trap() {
+            self.log_sink.write_trap(at.index, call, &trap);
         }
     }
 

@@ -9,6 +9,7 @@ mod state_store;
 
 pub use disk::{CompiledPlugins, MemoryDisk};
 pub use history::MemoryHistory;
+pub(crate) use plugin_log::LastTrap;
 pub use plugin_log::MemoryLog;
 pub use snapshots::MemorySnapshots;
 pub use state_store::MemoryStore;

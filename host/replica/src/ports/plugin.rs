@@ -234,6 +234,12 @@ pub trait Instance: Send {
     fn take_logs(&mut self) -> Vec<LogLine> {
         Vec::new()
     }
+
+    /// Removes and returns the name and the trap of the last save, load, migration, upgrade timer, `release` or `adopt`.
+    /// It is only logged, so unlike the trap in that call's result, it can name the limit and a remedy.
+    fn take_trap(&mut self) -> Option<(&'static str, Trap)> {
+        None
+    }
 }
 
 fn does_not_migrate() -> CallFailure {

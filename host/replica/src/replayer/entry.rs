@@ -1,9 +1,10 @@
 //! The result of a replayed entry, with each outcome next to the input that caused it.
 
 use crate::{
-    CheckpointResult, Command, CommittedEntry, EntryBody, EntryResult, MessageAction,
-    ports::{ActivationRecord, Call, LogLine, Outcome, PendingTimers},
+    CheckpointResult, Command, CommittedEntry, EntryBody, EntryResult, MessageAction, Order, RangeOrder,
+    ports::{ActivationRecord, Call, LogLine, Outcome, PendingTimers, Trap},
 };
+use quorate_types::{RangeState, Verdict};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// An entry and its effects.
@@ -19,8 +20,12 @@ pub struct ReplayedEntry {
     pub checkpoint: Option<CheckpointResult>,
     /// The result of an upgrade or a reconfiguration.
     pub activation: Option<Arc<ActivationRecord>>,
-    /// The lines that the plugin logged while it saved, loaded or migrated its state.
+    /// The state of the range after a step of a resharding.
+    pub range: Option<Arc<RangeState>>,
+    /// The lines that the plugin logged while it saved, loaded, migrated or moved its state.
     pub logs: Vec<LogLine>,
+    /// The trap of such a call, with its whole message. The text of a failure is shortened.
+    pub trap: Option<Trap>,
 }
 
 /// One command or timer of an entry.
@@ -79,6 +84,25 @@ impl ReplayedEntry {
         }
     }
 
+    /// Returns the reason why this entry did not move its slice, if it failed.
+    #[must_use]
+    pub fn slice_failure(&self) -> Option<String> {
+        let EntryBody::Order { order: Order::Range(order), .. } = &self.entry.body else { return None };
+        let range = self.range.as_ref()?;
+        let slice = match &**order {
+            RangeOrder::Release(release) => release.slice,
+            RangeOrder::Settle { slice, verdict: Verdict::Refused(_) } => *slice,
+            RangeOrder::Adopt(part) => {
+                let Verdict::Refused(reason) = range.verdict_on(&part.slice)? else { return None };
+                return Some(reason);
+            }
+            _ => return None,
+        };
+        let failure =
+            range.progress.failure.as_ref().filter(|_| range.progress.resharding == slice.resharding);
+        failure.map(ToString::to_string)
+    }
+
     /// Pairs each call in `result` with its input. `timers` must be the timers that were pending before the
     /// entry.
     pub(crate) fn new(
@@ -97,7 +121,8 @@ impl ReplayedEntry {
         };
         let calls = (0..).zip(inputs).zip(result.commands);
         let calls = calls.map(|((ordinal, input), call)| ReplayedCall { ordinal, input, call }).collect();
-        Self { entry, time_ms, calls, checkpoint: result.checkpoint, activation: result.activation, logs }
+        let EntryResult { checkpoint, activation, range, .. } = result;
+        Self { entry, time_ms, calls, checkpoint, activation, range, logs, trap: None }
     }
 }
 

@@ -117,7 +117,8 @@ impl Replayer {
             }
             fault => fault.into(),
         })?;
-        Ok(ReplayedEntry::new(entry, self.applied().time_ms, &timers, result, self.logs.take()))
+        let replayed = ReplayedEntry::new(entry, self.applied().time_ms, &timers, result, self.logs.take());
+        Ok(ReplayedEntry { trap: self.logs.last_trap.take(), ..replayed })
     }
 
     /// Applies the entries of [`ReplayPorts::history`] up to and including `last`.
@@ -206,8 +207,7 @@ impl Replayer {
         let order = RangeOrder::Settle { slice: part.slice.id, verdict }.into();
         self.apply(CommittedEntry { index: index + 1, term, body: EntryBody::Order { time_ms, order } })?;
         self.last_recorded = Some((index, digest));
-        let stuck = self.applied().range.as_ref().filter(|range| range.outgoing.is_some());
-        match stuck.and_then(|range| range.progress.failure.as_ref()) {
+        match self.applied().range.as_ref().and_then(|range| range.stuck_slice_failure()) {
             Some(failure) => Err(ReplayFault::Save { index, failure: failure.to_string() }),
             None => Ok(()),
         }

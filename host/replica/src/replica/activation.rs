@@ -7,6 +7,7 @@ use crate::{
     checkpoint_policy::LogGrowth,
     digest::EntryDigest,
     execution::EntryTables,
+    in_memory::LastTrap,
     overlay::EmptyRangeCache,
     ports::{
         ActivationRecord, ActivePlugin, AppliedPoint, Plugin, QuotaFull, SnapshotInfo, StoreChanges,
@@ -84,13 +85,16 @@ pub fn try_migration(
 ) -> Result<Result<Overlay, String>, ReplicaFault> {
     let active_plugin = Some(ActivePlugin { plugin: plugin_digest, state_version: plugin.state_version() });
     let limits = start.settings_at(point).limits.clone();
-    let next = ReplicaStart { plugin, plugin_digest, limits, ..start.clone() };
+    let trap = Arc::new(LastTrap::default());
+    let next = ReplicaStart { plugin, plugin_digest, limits, log_sink: trap.clone(), ..start.clone() };
     let mut after = AppliedPoint { active_plugin, ..point.clone() };
     let migrated = match plan_migration(start.plugin.as_ref(), next.plugin.as_ref(), true) {
         Ok(migration) => store::migrate_view(start, &next, migration, &mut after, view)?,
         Err(failure) => Err(failure),
     };
-    Ok(migrated.map_err(|failure| failure[..failure.floor_char_boundary(FAILURE_BYTES_MAX)].to_owned()))
+    Ok(migrated.map_err(|failure| {
+        trap.explain(failure[..failure.floor_char_boundary(FAILURE_BYTES_MAX)].to_owned())
+    }))
 }
 
 /// The result of a successful migration to a new plugin or new settings.

@@ -197,6 +197,7 @@ impl SliceMachine for OrderMachine<'_> {
         if !output.call.logs.is_empty() {
             start.log_sink.write(position.index, &output.call.logs);
         }
+        instance.write_logs(position);
         self.last_call = Some((call, store));
         Ok(output)
     }

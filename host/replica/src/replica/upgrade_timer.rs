@@ -41,6 +41,7 @@ pub fn fire_upgrade_timer(
     if !call.logs.is_empty() {
         next.log_sink.write(position.index, &call.logs);
     }
+    instance.write_logs(position);
     if let Some(failure) = failure_of(&call) {
         return Ok(Err(failure));
     }

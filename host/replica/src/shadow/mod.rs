@@ -9,7 +9,7 @@ mod tests;
 use crate::{
     CommittedEntry, ReplicaFault, ReplicaStart,
     execution::PAGE_BYTES_MAX,
-    in_memory::{InMemoryReplica, MemoryDisk},
+    in_memory::{InMemoryReplica, LastTrap, MemoryDisk},
     ports::{HostFault, Outcome, Plugin, SnapshotInfo},
     replayer::{CallInput, Difference, ReplayedEntry, is_same_outcome},
 };
@@ -106,15 +106,18 @@ impl ShadowRun {
     /// Fails if an upgrade or reconfiguration in the log would make the comparison meaningless, or if the
     /// host fails.
     pub fn run(
-        self,
+        mut self,
         limits: ShadowLimits,
         should_continue: &mut dyn FnMut() -> bool,
     ) -> Result<ShadowReport, ShadowFailure> {
+        let trap = Arc::new(LastTrap::default());
+        self.start.log_sink = trap.clone();
         let mut current_copy = self.copy_group()?;
         let mut candidate_copy = self.copy_group()?;
         let from = current_copy.index();
         let mut report = ShadowReport { from, through: from, ..ShadowReport::default() };
-        report.activation_failure = candidate_copy.replica.activate_in_place(self.candidate_digest)?;
+        let failure = candidate_copy.replica.activate_in_place(self.candidate_digest)?;
+        report.activation_failure = failure.map(|failure| trap.explain(failure));
         if report.activation_failure.is_some() {
             return Ok(report);
         }

@@ -5,7 +5,7 @@ use crate::{Deadline, RequestError};
 use futures::{StreamExt, stream};
 use quorate_catalog::{Group, Range, Resharding, ShardedGroup};
 use quorate_proto::peer::v1::{RangeReply, range_request::Ask};
-use quorate_types::{GroupId, GroupName, NodeId};
+use quorate_types::{GroupId, GroupName, NodeId, RangeState};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -48,6 +48,8 @@ pub struct ReshardingView {
     pub moved_bytes: u64,
     /// The reason why the resharding is blocked; otherwise empty.
     pub waits_for: String,
+    /// The reason why the source cannot take back a slice. It can quote the plugin.
+    pub stuck_slice_failure: Option<String>,
 }
 
 impl Ranges {
@@ -102,11 +104,12 @@ impl Ranges {
         });
         let reshardings = sharded.reshardings.iter().map(|resharding| {
             let reply = stats.get(&resharding.source);
-            let progress = reply.and_then(|reply| reply.state.as_ref()?.progress.as_ref());
+            let source = reply.and_then(|reply| reply.state.clone()).map_or_default(RangeState::from);
             let leaderless = if with_stats { "the source range to have a leader" } else { "" };
             ReshardingView {
                 resharding: resharding.clone(),
-                moved_bytes: progress
+                stuck_slice_failure: source.stuck_slice_failure().map(ToString::to_string),
+                moved_bytes: Some(&source.progress)
                     .filter(|progress| progress.resharding == resharding.number)
                     .map_or(0, |progress| progress.bytes),
                 waits_for: reply.map_or(leaderless, |reply| &reply.waits_for).to_owned(),

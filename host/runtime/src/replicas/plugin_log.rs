@@ -161,6 +161,10 @@ impl LogSink for PluginLog {
         // there is no trace.
         self.write_lines(index, lines, None);
     }
+
+    fn write_trap(&self, index: u64, call: &str, trap: &Trap) {
+        self.record_trap(index, call, trap);
+    }
 }
 
 fn is_enabled(level: LogLevel) -> bool {

@@ -14,7 +14,7 @@ use crate::quotes::quotes_remedy;
 use clap::Args;
 use indicatif::ProgressBar;
 use quorate_api::ApiError;
-use quorate_machine::{Diagnostics, Engine};
+use quorate_machine::{Diagnostics, Engine, Profiled};
 use quorate_proto::reason;
 use quorate_replica::ports::GroupLimits;
 use quorate_runtime::RequestError;
@@ -54,7 +54,7 @@ const SCRIPT_BYTES_MAX: usize = 16 << 20;
 
 /// Runs `quorate plugin test`.
 pub(super) fn run(arguments: &PluginTestArguments, output: Output) -> Result<(), Failure> {
-    let diagnostics = arguments.profile.start(0)?;
+    let diagnostics = arguments.profile.start(Profiled::Everything)?;
     let result = test(arguments, diagnostics.clone(), output);
     output.print(&arguments.profile.finish(&diagnostics, result, output)?)
 }

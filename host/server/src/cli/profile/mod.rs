@@ -8,7 +8,7 @@ use super::{
     output::{Output, note},
 };
 use clap::Args;
-use quorate_machine::{Diagnostics, Labels, Profile};
+use quorate_machine::{Diagnostics, Labels, Profile, Profiled};
 use quorate_proto::reason;
 use quorate_schema::browse::labels;
 use std::{
@@ -32,8 +32,8 @@ pub(crate) struct ProfileArguments {
 }
 
 impl ProfileArguments {
-    /// Returns the diagnostics for a run, whose profile omits the commands before `first_index`.
-    pub(super) fn start(&self, first_index: u64) -> Result<Diagnostics, Failure> {
+    /// Returns the diagnostics for a run. With `--profile`, they profile the given calls.
+    pub(super) fn start(&self, profiled: Profiled) -> Result<Diagnostics, Failure> {
         // Fail before a long run, and keep an earlier profile until the new one is complete.
         if let Some(file) = &self.profile {
             File::options()
@@ -42,7 +42,7 @@ impl ProfileArguments {
                 .open(file)
                 .map_err(|error| write_failure(file, &error))?;
         }
-        Ok(Diagnostics::new(LABELS, self.profile.is_some().then_some(first_index)))
+        Ok(Diagnostics::new(LABELS, if self.profile.is_some() { profiled } else { Profiled::Nothing }))
     }
 
     /// Saves and summarizes the profile, and returns the run's result. A failed run has a profile too, because it may have

@@ -19,6 +19,14 @@ pub(super) fn one_line(text: impl Display) -> String {
     Payload(text.to_string().into()).to_string().replace('\n', "\\n")
 }
 
+/// Splits the text of a trap into its message and the lines with its stack, method and table operations. The engine
+/// escapes the line breaks in a plugin's text, so only its own lines follow the message.
+pub(super) fn split_trace(text: &str) -> (String, Vec<String>) {
+    let mut lines = text.lines();
+    let message = lines.next().unwrap_or_default().to_owned();
+    (message, lines.map(|line| line.trim_start().to_owned()).collect())
+}
+
 /// A position in the log, and the command, timer or operation at that position.
 #[derive(Serialize)]
 pub(super) struct Heading {
@@ -172,10 +180,7 @@ impl From<&Outcome> for OutcomeReport {
             Outcome::Reply(reply) => Self::Reply { reply: Payload(reply.clone()) },
             Outcome::Rejection(rejection) => Self::Rejection { rejection: Payload(rejection.clone()) },
             Outcome::Trapped(trap) => {
-                // The engine escapes the line breaks in a plugin's text, so only its own lines follow the message.
-                let mut lines = trap.message.lines();
-                let message = lines.next().unwrap_or_default().to_owned();
-                let trace = lines.map(|line| line.trim_start().to_owned()).collect();
+                let (message, trace) = split_trace(&trap.message);
                 Self::Trapped { trap: trap_name(trap.kind), message, trace }
             }
             Outcome::Range(_) => skipped("the range did not serve its routing key"),

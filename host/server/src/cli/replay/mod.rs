@@ -20,6 +20,7 @@ use super::{
 use bytes::Bytes;
 use call::OutcomeReport;
 use quorate_backup::replay::{self, Bisection, Comparison, ReplayContext, ReplayOptions, SearchMode, Span};
+use quorate_machine::Profiled;
 use quorate_proto::reason;
 use report::{Line, QueryReport, Totals};
 
@@ -62,8 +63,8 @@ pub(super) async fn run(arguments: &ReplayArguments, output: Output) -> Result<E
     let exit_on_closed_stdout =
         if matches!(mode, Mode::Compare { .. }) { Exit::Failed } else { Exit::Success };
     // The entries that only lead up to the span, or to the queried state, are not profiled.
-    let first_profiled = if matches!(mode, Mode::Query(_)) { u64::MAX } else { span.after + 1 };
-    let diagnostics = arguments.profile.start(first_profiled)?;
+    let first_index = if matches!(mode, Mode::Query(_)) { u64::MAX } else { span.after + 1 };
+    let diagnostics = arguments.profile.start(Profiled::Replay { first_index })?;
     let options = ReplayOptions { diagnostics: Some(diagnostics.clone()), ..arguments.scratch.options() };
     let (progress, interrupted) = (progress(output), stop_on_signals()?);
     let work = move |context: &ReplayContext| execute(context, mode, span, output);

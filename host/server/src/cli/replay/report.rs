@@ -1,6 +1,6 @@
 //! The records that `quorate replay` prints.
 
-use super::call::{Effects, Heading, LogReport, OutcomeReport, one_line};
+use super::call::{Effects, Heading, LogReport, OutcomeReport, one_line, split_trace};
 use crate::cli::{
     exit::Exit,
     output::{Report, count},
@@ -30,6 +30,9 @@ pub(super) enum Line {
         #[serde(flatten)]
         heading: Heading,
         failure: Option<String>,
+        /// The lines with the stack of a trap.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        trace: Vec<String>,
         logs: Vec<LogReport>,
     },
     Answer(QueryReport),
@@ -78,9 +81,11 @@ impl Line {
 
     /// Describes an entry that affects the plugin without being a command.
     pub(super) fn operation(entry: &ReplayedEntry) -> Option<Self> {
+        let failure = entry.failure().or_else(|| entry.slice_failure());
         Some(Self::Operation {
             heading: Heading::from_entry(entry, describe(entry)?),
-            failure: entry.failure(),
+            failure: failure.map(|failure| split_trace(&failure).0),
+            trace: entry.trap.as_ref().map_or_default(|trap| split_trace(&trap.message).1),
             logs: entry.logs.iter().map(LogReport::from).collect(),
         })
     }
@@ -160,9 +165,10 @@ impl Report for Line {
     fn human(&self) -> String {
         match self {
             Self::Call { heading, effects } => format_block(heading, effects.lines()),
-            Self::Operation { heading, failure, logs } => {
+            Self::Operation { heading, failure, trace, logs } => {
                 let failure = failure.iter().map(|failure| format!("failed: {}", one_line(failure)));
-                format_block(heading, failure.chain(logs.iter().map(ToString::to_string)))
+                let trace = trace.iter().map(|line| format!("  {}", one_line(line)));
+                format_block(heading, failure.chain(trace).chain(logs.iter().map(ToString::to_string)))
             }
             Self::Answer(answer) => answer.human(),
             Self::Difference { heading, recorded, candidate } => format_block(

@@ -15,7 +15,7 @@ use crate::quotes::quotes_remedy;
 use clap::{Args, value_parser};
 use indicatif::ProgressBar;
 use plugins::Loader;
-use quorate_machine::Diagnostics;
+use quorate_machine::{Diagnostics, Profiled};
 use quorate_proto::reason;
 use quorate_script::simulation::{Config, Progress, Simulation, SimulationError};
 use report::{SimulationReport, printable_lines};
@@ -82,7 +82,7 @@ pub(crate) struct SimulateArguments {
 pub(super) fn run(arguments: &SimulateArguments, output: Output) -> Result<(), Failure> {
     let directory = if arguments.path.is_dir() { &arguments.path } else { parent(&arguments.path) };
     let out = arguments.out.clone().unwrap_or_else(|| directory.join(FAILURE_FILE));
-    let diagnostics = arguments.profile.start(0)?;
+    let diagnostics = arguments.profile.start(Profiled::Everything)?;
     let spinner = spinner();
     let result = simulate(arguments, directory, &out, diagnostics.clone(), &spinner, output);
     spinner.finish_and_clear();

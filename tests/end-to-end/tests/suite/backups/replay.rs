@@ -78,6 +78,53 @@ async fn archived_history_replays_without_cluster() {
     refuses_bad_input(&fixture, &pairs);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failures_of_snapshots_and_slices_are_explained_by_the_node_and_the_replay() {
+    let fixture = Fixture::start(1).await;
+    fixture.cluster.upload("ledger-memory").await;
+    for (group, options) in
+        [("saves", "--limit fuel_per_snapshot=100000"), ("trap", "--ordered"), ("stuck", "--ordered")]
+    {
+        fixture.ok(&format!("group create test/{group} --plugin test/ledger-memory@1 {options}"));
+        fixture.ok(&format!("submit test/{group} --key !{group} 'add !{group} 1'"));
+    }
+    let archiver = fixture.spawn("backup run ARCHIVE --tenant test --continuous");
+    wait::until("every group has a base", || async {
+        if fixture.objects("/base/").len() >= 3 { Ok(()) } else { Err(archiver.log()) }
+    })
+    .await;
+    let shows = async |line: &str, texts: &[&str]| {
+        wait::until(line, async || {
+            let output = fixture.run(line);
+            if texts.iter().all(|text| output.stdout.contains(text)) {
+                Ok(())
+            } else {
+                Err(format!("{output:?}"))
+            }
+        })
+        .await;
+    };
+
+    fixture.ok("submit test/saves 'pad big 10000000'");
+    fixture.fails("group snapshot test/saves", "SNAPSHOT_FAILED");
+    shows("group logs test/saves --traps", &["save: ", "--limit fuel_per_snapshot="]).await;
+    shows("replay ARCHIVE test/saves", &["\n  failed: ", "\n    at ", "\n    in save"]).await;
+
+    let ranges = fixture.json("group ranges test/trap");
+    let range = ranges["ranges"][0]["name"].as_str().expect("a range");
+    fixture.fails("group split test/trap --at !", "RESHARDING_FAILED");
+    shows("group logs test/trap --traps", &["release: ", "release crashed"]).await;
+    let failed = ["\n  failed: `release` trapped", "\n    at ", "\n    in release"];
+    shows(&format!("replay ARCHIVE {range}"), &failed).await;
+
+    fixture.ok("group split test/stuck --at ! --no-wait");
+    shows("group ranges test/stuck", &["no range adopts this account"]).await;
+    fixture.ok("token create ops --role operator --out ops.token");
+    let as_operator = "group ranges test/stuck --token-file ops.token";
+    shows(as_operator, &["a plugin that can adopt it"]).await;
+    assert!(!fixture.ok(as_operator).contains("no range adopts"));
+}
+
 fn lists_the_original_answers(fixture: &Fixture, group: &str, answers: &[Value]) {
     let calls = replay(fixture, &format!("{group} --from {}", index(&answers[0])), "call");
     let fields = |call: &Value| {
