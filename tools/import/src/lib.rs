@@ -29,6 +29,7 @@ mod tests;
 
 pub use batches::{Answer, Batch, Batches, Limits, Stop, Tally};
 pub use input::read;
+pub use protocol::is_command;
 pub use target::Target;
 
 use serde::Serialize;

@@ -14,6 +14,15 @@ use serde_json::Value;
 /// An error quotes this much of a plugin's rejection.
 const REJECTION_CHARS_MAX: usize = 500;
 
+/// The start of every command for a typed plugin.
+const TYPED_PREFIX: &str = r#"{"method":"$import","#;
+
+/// Returns whether an import into a typed plugin has sent this command.
+#[must_use]
+pub fn is_command(command: &[u8]) -> bool {
+    command.starts_with(TYPED_PREFIX.as_bytes())
+}
+
 /// What the plugin did with a row.
 pub(crate) enum Verdict {
     Added,
@@ -53,7 +62,7 @@ impl Target {
             return [format!("import {name}{flags}").as_bytes(), &rows].concat();
         }
         let head = format!(
-            r#"{{"method":"$import","args":{{"table":"{name}","replace":{replace},"dryRun":{dry_run},"rows":["#
+            r#"{TYPED_PREFIX}"args":{{"table":"{name}","replace":{replace},"dryRun":{dry_run},"rows":["#
         );
         [head.as_bytes(), rows.strip_prefix(b",").unwrap_or_default(), b"]}}"].concat()
     }

@@ -129,10 +129,33 @@ impl Target {
         if key.is_empty() && options.routing_column.is_some() {
             return Err(Problem::new(FIELD, "is empty"));
         }
-        if self.kind == Kind::Routed && str::from_utf8(&key).is_err() {
-            return Err(Problem::new(FIELD, "is not text"));
+        if self.kind == Kind::Routed {
+            let text = str::from_utf8(&key).map_err(|_| Problem::new(FIELD, "is not text"))?;
+            self.check_reachable(FIELD, text)?;
         }
         Ok(key)
+    }
+
+    /// Fails if no method can reach a row with this routing key.
+    fn check_reachable(&self, field: &str, key: &str) -> Result<(), Problem> {
+        if key.is_empty() {
+            let problem = Problem::new(field, "is empty, but every method has a routing key");
+            return if self.description.has_unrouted_method() { Ok(()) } else { Err(problem) };
+        }
+        let (value, mut first_problem) = (Value::from(key), None);
+        for method in &self.description.methods {
+            let argument = method
+                .routing_key
+                .as_ref()
+                .and_then(|name| self.description.record(&method.args)?.field(name));
+            match argument.map(|argument| self.fit(field, &argument.ty, &value)) {
+                Some(Ok(())) => return Ok(()),
+                Some(Err(problem)) => first_problem = first_problem.or(Some(problem)),
+                None if method.route_by_caller => return Ok(()),
+                None => {}
+            }
+        }
+        first_problem.map_or(Ok(()), Err)
     }
 
     fn fit(&self, part: &str, ty: &Type, value: &Value) -> Result<(), Problem> {

@@ -1,6 +1,7 @@
 //! Tests of JSON Lines, as exported and as flat objects.
 
 use super::*;
+use quorate_schema::Shape;
 
 /// Its map is not sorted, and must stay so.
 const VALUE: &str = r#"{"customerName":"Zoë","total":"1.50","paid":true,"tags":{"z":1,"a":2}}"#;
@@ -107,4 +108,18 @@ fn kv_takes_bytes_deadlines_and_sequences() {
     );
     let sequences = read("sequences", "{\"key\":\"n\",\"value\":\"7\"}\n{\"key\":\"n\",\"value\":-1}");
     assert_start(&sequences, &[r#"; "n" "7""#, "line 2, value: is -1, not uint64"]);
+}
+
+#[test]
+fn routing_key_that_no_method_accepts_is_refused() {
+    let mut target = table(&json!({"type": "integer"}), &json!({}), &json!({}), true);
+    let Shape::Record(args) = target.description.methods[0].args.shape else { panic!("no record") };
+    target.description.records[args.0].fields[0].ty.constraints.insert("maxLength".into(), 4.into());
+    let line = |city| format!("{}\n", json!({"routing_key": city, "key": 1, "value": 2}));
+    let rows = try_rows(&target, &Options::default(), line("oslo") + &line("berlin") + &line("")).unwrap();
+    assert!(rows[2].contains("is empty, but every method"), "{rows:?}");
+    assert_start(
+        &rows[..2],
+        &[r#"["oslo",1,2]"#, r#"line 2, routing_key: is "berlin", but its maxLength is 4"#],
+    );
 }

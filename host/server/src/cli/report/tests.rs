@@ -29,6 +29,19 @@ fn upgrade_verification_warns_if_no_commands_were_compared() {
     assert!(!human(1).contains("warning"), "{}", human(1));
 }
 
+#[test]
+fn verification_shortens_an_import_and_says_how_to_get_past_it() {
+    let human = |method: &str| {
+        let command = format!(r#"{{"method":"{method}","args":"{:x<5000}"}}"#, "");
+        let differences = vec![v1::UpgradeDifference { command: Some(command.into()), ..Default::default() }];
+        let response = v1::VerifyUpgradeResponse { commands: 1, differences, ..Default::default() };
+        VerificationReport::new("acme/users".to_owned(), "acme/users@2".to_owned(), response).human()
+    };
+    let (import, other) = (human("$import"), human("add"));
+    assert!(import.contains("`quorate group snapshot`") && import.len() < 2000, "{import}");
+    assert!(!other.contains("note:"), "{other}");
+}
+
 fn plugin() -> v1::Plugin {
     v1::Plugin {
         reference: "acme/kv@1".to_owned(),

@@ -11,6 +11,12 @@ use quorate_schema::BreakingChange;
 use serde::Serialize;
 use std::fmt;
 
+/// Longer commands and outcomes are shortened in the table, but not in JSON.
+const CELL_CHARS_MAX: usize = 200;
+const ELLIPSIS: &str = "…";
+const IMPORT_NOTE: &str = "the log has commands of `table import`, whose rows have the running version's types; verify again \
+    after a cluster operator has run `quorate group snapshot`, so that these rows are migrated instead";
+
 /// The output of `group upgrade --verify`.
 #[derive(Debug, Serialize)]
 pub(crate) struct VerificationReport {
@@ -36,7 +42,7 @@ pub(crate) struct VerificationReport {
     /// compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     breaking_changes: Option<Vec<ChangeRow>>,
-    /// Consequences of the upgrade that break nothing, such as the indexes that it builds.
+    /// Remarks on the differences, and consequences of the upgrade that break nothing, such as the indexes that it builds.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
     /// Why the schemas of the two plugin versions could not be compared.
@@ -126,6 +132,11 @@ impl From<UpgradeDifference> for DifferenceRow {
 
 impl VerificationReport {
     pub(crate) fn new(name: String, plugin: String, response: VerifyUpgradeResponse) -> Self {
+        let is_import = |difference: &UpgradeDifference| {
+            difference.command.as_deref().is_some_and(quorate_import::is_command)
+        };
+        let notes =
+            Vec::from_iter(response.differences.iter().any(is_import).then(|| IMPORT_NOTE.to_owned()));
         Self {
             name,
             plugin,
@@ -138,7 +149,7 @@ impl VerificationReport {
             activation_failure: response.activation_failure,
             stopped: response.stopped,
             breaking_changes: None,
-            notes: Vec::new(),
+            notes,
             comparison_failure: None,
         }
     }
@@ -148,7 +159,7 @@ impl VerificationReport {
         match compatibility {
             Compatibility::Untyped => {}
             Compatibility::Compared { changes, builds, opened } => {
-                self.notes = builds.iter().map(ToString::to_string).collect();
+                self.notes.extend(builds.iter().map(ToString::to_string));
                 self.notes.extend(opened.iter().map(ToString::to_string));
                 self.breaking_changes = Some(changes.iter().map(ChangeRow::from).collect());
             }
@@ -202,17 +213,30 @@ impl VerificationReport {
             rows.add_row([
                 row.index.to_string(),
                 row.ordinal.to_string(),
-                command,
-                row.before.to_string(),
+                shorten(command),
+                shorten(row.before.to_string()),
                 format!(
                     "{}{}",
-                    row.after,
+                    shorten(row.after.to_string()),
                     if row.messages_differ { " (sends different messages)" } else { "" }
                 ),
             ]);
         }
-        format!("{text}\n{}", table_text(&rows))
+        let table = table_text(&rows);
+        let hint = if table.contains(ELLIPSIS) {
+            "\n--output json shows the whole commands and outcomes"
+        } else {
+            ""
+        };
+        format!("{text}\n{table}{hint}")
     }
+}
+
+fn shorten(mut text: String) -> String {
+    if let Some((end, _)) = text.char_indices().nth(CELL_CHARS_MAX) {
+        text.replace_range(end.., ELLIPSIS);
+    }
+    text
 }
 
 impl Report for VerificationReport {

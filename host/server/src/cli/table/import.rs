@@ -123,7 +123,7 @@ pub(super) async fn run(arguments: ImportArguments, output: Output) -> Result<()
     let bar = input.progress.bar();
     let client = connect(&destination.server)?;
     let (group, table) = (destination.group.to_string(), destination.table.clone());
-    let (target, limits) = find_target(&client, &group, &table).await?;
+    let (group_id, target, limits) = find_target(&client, &group, &table).await.map_err(with_role)?;
 
     let mut chunks = spawn_reader(input.reader, target.clone(), options.clone());
     let (handle, mut batches) = (client.group(&group), Batches::new(&target, &options, limits));
@@ -144,6 +144,7 @@ pub(super) async fn run(arguments: ImportArguments, output: Output) -> Result<()
                     batches.tally.bad
                 ));
             }
+            check_identity(&client, &group, group_id).await?;
         }
         Ok(())
     };
@@ -186,7 +187,12 @@ impl ImportArguments {
     }
 }
 
-async fn find_target(client: &Client, group: &str, table: &str) -> Result<(Arc<Target>, Limits), Failure> {
+/// Returns the group's ID, the table, and the group's limits.
+async fn find_target(
+    client: &Client,
+    group: &str,
+    table: &str,
+) -> Result<(u64, Arc<Target>, Limits), Failure> {
     // This checks the role, and fails unless the plugin is typed or is `kv`.
     client.list_tables(group).await?;
     let record = client.describe_group(group).await?.group.unwrap_or_default();
@@ -207,7 +213,28 @@ async fn find_target(client: &Client, group: &str, table: &str) -> Result<(Arc<T
         command_bytes_max: limits.command_bytes_max(),
         events_per_command_max: limits.events_per_command_max(),
     };
-    Ok((target.into(), limits))
+    Ok((record.id, target.into(), limits))
+}
+
+/// Each request of [`find_target`] would name another role, and none the one that allows them all.
+fn with_role(failure: Failure) -> Failure {
+    if failure.reason != reason::PERMISSION_DENIED {
+        return failure;
+    }
+    Failure { message: "an import requires the publish role in the group's tenant".to_owned(), ..failure }
+}
+
+/// Fails if the name now belongs to another group, which lacks the rows that were sent before. Commands follow the name.
+async fn check_identity(client: &Client, group: &str, id: u64) -> Result<(), Failure> {
+    let described = client.describe_group(group).await.map_err(Failure::from).map_err(with_repeat)?;
+    if described.group.is_some_and(|current| current.id == id) {
+        return Ok(());
+    }
+    Err(Failure::new(reason::GROUP_NOT_FOUND, format!("{group} was replaced during the import"))
+        .cause(
+            "the group was restored or created again, so it has only some of the rows that are counted above",
+        )
+        .remedy(REPEAT))
 }
 
 /// Reads on a thread of its own, so that the next chunk is ready when the last one is stored.

@@ -39,12 +39,12 @@ fn counts(report: &Value) -> [u64; 4] {
     ["added", "replaced", "unchanged", "bad"].map(|name| report[name].as_u64().expect("a count"))
 }
 
-/// Imports `orders.jsonl` from a pipe that stays open until the file `end` exists.
-fn start_import(cluster: &Cluster) -> BackgroundProcess {
-    let script = r#"exec "$0" table import test/copy orders - --timeout 1min --output json \
-        < <(cat orders.jsonl; while [ ! -e end ] && kill -0 $$; do sleep 0.1; done)"#;
+/// Imports `TABLE.jsonl` from a pipe that stays open until the file `end` exists.
+fn start_import(cluster: &Cluster, table: &str) -> BackgroundProcess {
+    let script = r#"exec "$0" table import test/copy "$1" - --timeout 1min --output json \
+        < <(cat "$1.jsonl"; while [ ! -e end ] && kill -0 $$; do sleep 0.1; done)"#;
     let mut command = Command::new("bash");
-    command.args(["-c", script]).arg(binary()).current_dir(cluster.directory());
+    command.args(["-c", script]).arg(binary()).arg(table).current_dir(cluster.directory());
     BackgroundProcess::spawn(
         command.env("QUORATE_SERVER", cluster.addresses().join(",")),
         cluster.directory(),
@@ -80,10 +80,10 @@ async fn export_is_the_same_after_an_import_that_is_killed_with_a_leader() {
         &cluster,
         &format!("group create test/copy --plugin test/probe-rust@1 --ordered --split-at city1 {limit}"),
     );
-    let first = start_import(&cluster);
+    let first = start_import(&cluster, "orders");
     wait_for_order(&cluster, 0, 0).await;
     first.kill();
-    let second = start_import(&cluster);
+    let second = start_import(&cluster, "orders");
     wait_for_order(&cluster, 1, 601).await;
     json(&cluster, "group split test/copy --at city2");
     let ranges = json(&cluster, "group ranges test/copy");
@@ -142,6 +142,27 @@ async fn import_stops_at_a_full_quota_and_continues_once_it_is_raised() {
     assert_eq!(export(&cluster, "test/shop orders").lines().count() as u64, rows);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn import_fails_if_its_group_is_replaced_halfway() {
+    let cluster = start(1).await;
+    let create = "group create test/copy --plugin test/probe-rust@1";
+    json(&cluster, create);
+    let value = json!({"value": "x".repeat(600_000)});
+    let row = |id| format!("{}\n", json!({"routing_key": "r", "key": ["k", id], "value": value}));
+    // The first 14 rows fill a chunk. The last one waits for the end of the input.
+    write(&cluster, "rows.jsonl", &(0..15).map(row).collect::<String>());
+    let import = start_import(&cluster, "rows");
+    wait::until("the first chunk is stored", async || {
+        let output = run(&cluster, r#"table get test/copy rows ["k",13] --key r"#);
+        if output.code == 0 { Ok(()) } else { Err(output.stderr) }
+    })
+    .await;
+    json(&cluster, "group delete test/copy");
+    json(&cluster, create);
+    write(&cluster, "end", "");
+    assert_fails(&import.finish().await, reason::GROUP_NOT_FOUND);
+}
+
 fn bad_rows_are_reported_and_corrected(cluster: &Cluster) {
     let import = |options: &str| {
         let line =
@@ -194,6 +215,7 @@ fn import_needs_the_publish_role(cluster: &Cluster) {
             );
         } else {
             assert_fails(&output, reason::PERMISSION_DENIED);
+            assert!(output.stderr.contains("requires the publish role in the group's tenant"), "{output:?}");
         }
     }
     let command = r#"{"method":"$import","args":{"table":"orders","rows":[],"replace":true,"dryRun":false}}"#;
