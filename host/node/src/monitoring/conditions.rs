@@ -1,7 +1,7 @@
 //! Finds the conditions of tenants and groups, for both the list of problems and the timeline.
 
 use super::{Condition, Observations, nacos::missing_gateways, quota_conditions};
-use quorate_catalog::{CatalogState, Group};
+use quorate_catalog::{CatalogState, Group, ShardedGroup};
 use quorate_types::{GroupId, GroupLimits, GroupName, NodeId, TenantShares};
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -61,11 +61,26 @@ impl<'a> ClusterFacts<'a> {
                 issue,
             }));
         }
+        let sharded = state.sharded_groups().filter(|sharded| is_selected(sharded.record.name.tenant()));
+        let half_upgraded = sharded.filter(|sharded| is_half_upgraded(state, sharded));
+        conditions.extend(half_upgraded.map(|sharded| Condition::VersionsDiffer(&sharded.record.name)));
         conditions.extend(user_keys_above_quota(state, groups()));
         conditions.extend(missing_gateways(self, groups()));
         conditions.extend(self.failed_messages(&is_selected));
         conditions
     }
+}
+
+/// Versions also differ during a rollout, and after an operator has upgraded a single range on purpose.
+fn is_half_upgraded(state: &CatalogState, sharded: &ShardedGroup) -> bool {
+    let last = sharded.record.upgrades.iter().rfind(|upgrade| upgrade.edit.is_none());
+    let Some(failed) = last.filter(|last| last.outcome.is_some() && !last.has_succeeded()) else {
+        return false;
+    };
+    let ranges = || sharded.ranges.iter().filter_map(|range| state.group(range.group));
+    sharded.record.phase.is_active()
+        && ranges().any(|range| range.plugin == failed.to)
+        && ranges().any(|range| range.plugin != failed.to)
 }
 
 /// A user's share follows from the group's limits, so it protects other users only if those fit the storage quota.

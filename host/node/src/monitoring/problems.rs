@@ -56,6 +56,8 @@ pub enum Condition<'a> {
     },
     /// Messages from this group or range have recently failed.
     MessagesFailed(&'a GroupName, &'a FailedMessages),
+    /// An upgrade or rollback of this sharded group has failed after it changed some ranges.
+    VersionsDiffer(&'a GroupName),
     /// No Nacos gateway renews its lease in this naming group.
     NacosGatewayMissing(&'a GroupName),
 }
@@ -176,6 +178,7 @@ impl Condition<'_> {
             Self::Group { name, kind, level, quotas, issue } => {
                 group_problem(name, kind, level, quotas, issue)?
             }
+            Self::VersionsDiffer(name) => differing_versions(name),
             Self::NacosGatewayMissing(name) => missing_gateway(name),
         })
     }
@@ -234,6 +237,20 @@ fn missing_gateway(name: &GroupName) -> Problem {
         group: Some(name.clone()),
         tenant: Some(tenant.to_owned()),
         ..Problem::new("nacos_gateway_missing", text, remedy)
+    }
+}
+
+fn differing_versions(name: &GroupName) -> Problem {
+    let text = format!(
+        "The ranges of group {name} run different plugin versions, because an upgrade failed in one of them."
+    );
+    let remedy = format!(
+        "Find the cause with `quorate group history {name}`. Then repeat the upgrade, or upgrade to a corrected plugin."
+    );
+    Problem {
+        group: Some(name.clone()),
+        tenant: Some(name.tenant().to_owned()),
+        ..Problem::new("versions_differ", text, remedy)
     }
 }
 

@@ -328,6 +328,7 @@ async fn apply_all(
         }
     }
     for group in plan.groups().filter(|group| group.upgrades() && !arguments.accept_differences) {
+        apply::raise_limits(client, group).await?;
         rows::verify(client, &group.name, &group.plugin).await?;
     }
     for &plugin in &plan.order.plugins {

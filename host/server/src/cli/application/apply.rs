@@ -3,7 +3,7 @@
 use super::{
     observe::wait_for_changes,
     plan::{GroupPlan, PluginPlan, checkpoint_message},
-    step::Step,
+    step::{Change, Step},
 };
 use crate::cli::{arguments::WaitArguments, failure::Failure, group::reconfigure, limits};
 use bytes::Bytes;
@@ -31,13 +31,7 @@ pub(crate) async fn group(client: &Client, plan: &GroupPlan) -> Result<(), Failu
                 client.create_group(request.as_ref().clone()).await?;
             }
             Step::Upgrade { to, .. } => upgrade(client, &name, to).await?,
-            Step::SetLimits { changes } => {
-                let named: Vec<_> =
-                    changes.iter().map(|change| (change.name.to_owned(), change.to)).collect();
-                let limits = Some(limits::to_message(&named));
-                let request = ReconfigureGroupRequest { name: name.clone(), execution: 0, limits };
-                reconfigure(client, &request, WaitArguments { no_wait: false }).await?;
-            }
+            Step::SetLimits { changes } => set_limits(client, &name, changes.iter()).await?,
             Step::SetSharding { policy, .. } => {
                 client.shard_group(ShardGroupRequest { name: name.clone(), policy: Some(*policy) }).await?;
             }
@@ -50,6 +44,25 @@ pub(crate) async fn group(client: &Client, plan: &GroupPlan) -> Result<(), Failu
                 client.group(&name).create_consumer(consumer, plan.creates()).await?;
             }
         }
+    }
+    Ok(())
+}
+
+/// Raises limits ahead of the other steps, so that a check of the rows migrates them under the same limits as the upgrade.
+pub(crate) async fn raise_limits(client: &Client, plan: &GroupPlan) -> Result<(), Failure> {
+    set_limits(client, &plan.name.to_string(), plan.raised_limits()).await
+}
+
+async fn set_limits(
+    client: &Client,
+    name: &str,
+    changes: impl Iterator<Item = &Change<u64>>,
+) -> Result<(), Failure> {
+    let named: Vec<_> = changes.map(|change| (change.name.to_owned(), change.to)).collect();
+    if !named.is_empty() {
+        let limits = Some(limits::to_message(&named));
+        let request = ReconfigureGroupRequest { name: name.to_owned(), execution: 0, limits };
+        reconfigure(client, &request, WaitArguments { no_wait: false }).await?;
     }
     Ok(())
 }

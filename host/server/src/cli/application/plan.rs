@@ -71,6 +71,19 @@ impl GroupPlan {
     pub(crate) fn upgrades(&self) -> bool {
         self.steps.iter().any(|step| matches!(step, Step::Upgrade { .. }))
     }
+
+    /// Returns the limits that the plan raises, which its migration may need.
+    pub(crate) fn raised_limits(&self) -> impl Iterator<Item = &Change<u64>> {
+        let changes = self.steps.iter().flat_map(|step| match step {
+            Step::SetLimits { changes } => &changes[..],
+            _ => &[],
+        });
+        changes.filter(|change| {
+            change.to > change.from
+                && !change.name.ends_with("_min")
+                && !RETENTION_LIMITS.contains(&change.name)
+        })
+    }
 }
 
 /// Plans the changes. No step deletes a group, a consumer or a version.

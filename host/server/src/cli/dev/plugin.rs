@@ -283,6 +283,7 @@ impl DevPlugin {
         }
         let mut warnings = plan.warnings.clone();
         if plan.upgrades() {
+            apply::raise_limits(client, plan).await?;
             warnings.extend(self.check_rows(client, plan).await?);
         }
         if let Err(failure) = apply::group(client, plan).await {
@@ -330,8 +331,11 @@ impl DevPlugin {
             }
         };
         findings.judge(&plan.name, &plan.plugin, Occasion::Upgrade).map_err(|failure| {
-            let first =
-                if failure.reason == reason::UPGRADE_DIFFERS { rows::MIGRATION_REMEDY } else { "save again" };
+            let first = match failure.reason.as_str() {
+                reason::UPGRADE_DIFFERS => rows::MIGRATION_REMEDY,
+                reason::UPGRADE_FAILED => "fix the migration and save",
+                _ => "save again",
+            };
             failure.remedy(remedy(first))
         })
     }

@@ -279,15 +279,18 @@ async fn wait_for_upgrade(
             .find(|upgrade| upgrade.number == accepted.upgrades_asked && upgrade.settings.is_none());
         let report = outcome(accepted, &group, upgrade, requested);
         if let Some(cause) = report.as_ref().and_then(UpgradeReport::failure) {
-            return Err(Failure::new(
-                reason::UPGRADE_FAILED,
-                format!("{name} still runs {}: {cause}", group.plugin),
-            )
-            .cause(match group.sharding {
-                Some(_) => "a range failed to switch; `quorate group ranges` shows the version of each",
-                None => "the switch to the new version failed, and nothing was changed",
-            })
-            .remedy("upload a version that can migrate the state, and upgrade to it"));
+            let (subject, effect) = match group.sharding {
+                Some(_) => (
+                    "a range of ",
+                    "other ranges may have switched; `quorate group ranges` shows the version of each",
+                ),
+                None => ("", "the switch to the new version failed, and nothing was changed"),
+            };
+            let message = format!("{subject}{name} still runs {}: {cause}", group.plugin);
+            return Err(Failure::new(reason::UPGRADE_FAILED, message).cause(effect).remedy(format!(
+                "upload a version that can migrate the state, or raise the limit that `quorate group logs {name} --traps` \
+                 names, and upgrade again"
+            )));
         }
         if let Some(report) = report.filter(|report| !report.is_in_progress()) {
             return output.print(&report);

@@ -34,15 +34,23 @@ pub(crate) struct RowFindings {
     problems: BTreeMap<(String, RowProblemKind), RowProblem>,
     migrates: bool,
     is_incomplete: bool,
+    has_several_ranges: bool,
     /// The range whose migration failed, and the reason.
     migration_failure: Option<(String, String)>,
 }
 
 /// Prints the warnings of a check, and fails if it finds rows at risk or cannot be completed.
 pub(crate) async fn verify(client: &Client, group: &GroupName, plugin: &str) -> Result<(), Failure> {
-    let findings = check(client, group, plugin).await.map_err(|failure| unchecked(group, failure.message))?;
-    warn(group, &findings.judge(group, plugin, Occasion::Verification)?);
+    warn(group, &judge_verification(check(client, group, plugin).await, group, plugin)?);
     Ok(())
+}
+
+fn judge_verification(
+    checked: Result<RowFindings, Failure>,
+    group: &GroupName,
+    plugin: &str,
+) -> Result<Vec<String>, Failure> {
+    checked.map_err(|failure| unchecked(group, failure.message))?.judge(group, plugin, Occasion::Verification)
 }
 
 /// Prints the findings of a check as warnings. Fails only if the migration does.
@@ -59,8 +67,9 @@ pub(crate) async fn report(client: &Client, group: &GroupName, plugin: &str) -> 
 
 /// Checks all ranges. If a node is too old to check rows, it prints a warning and finds nothing.
 pub(crate) async fn check(client: &Client, group: &GroupName, plugin: &str) -> Result<RowFindings, Failure> {
-    let mut findings = RowFindings::default();
-    for range in range_names(client, group).await? {
+    let ranges = range_names(client, group).await?;
+    let mut findings = RowFindings { has_several_ranges: ranges.len() > 1, ..RowFindings::default() };
+    for range in ranges {
         let name = &range;
         let attempt = |client: Client| async move { client.check_rows(name, plugin).await };
         let checked = match repeat_if_slow(client, name, attempt).await {
@@ -117,9 +126,15 @@ impl RowFindings {
         plugin: &str,
         occasion: Occasion,
     ) -> Result<Vec<String>, Failure> {
-        // Other commands change only one group, and report the failure of the real migration.
-        if let (Occasion::Verification, Some((range, cause))) = (occasion, &self.migration_failure) {
-            return Err(migration_failure(range, plugin, cause));
+        if let Some((range, cause)) = &self.migration_failure {
+            let failure = migration_failure(range, plugin, cause);
+            if occasion == Occasion::Verification {
+                return Err(failure);
+            }
+            // A single range reports the failure of its real migration. Of several, the earlier ones would stay migrated.
+            if self.has_several_ranges {
+                return Err(Failure { reason: reason::UPGRADE_FAILED.to_owned(), ..failure });
+            }
         }
         let refuses = |problem: &&RowProblem| match problem.kind() {
             RowProblemKind::UnknownField => false,
@@ -160,8 +175,8 @@ impl RowFindings {
 
 pub(crate) fn migration_failure(name: &str, plugin: &str, cause: &str) -> Failure {
     Failure::new(reason::UPGRADE_DIFFERS, format!("{plugin} failed to migrate the state of {name}: {cause}"))
-        .cause("verification ran in a copy of the group, and nothing was changed")
-        .remedy("upload a version that can migrate the state, and upgrade to it")
+        .cause("the migration ran in a copy of the group, and nothing was changed")
+        .remedy("upload a version that can migrate the state, or raise the limit if one is named above")
 }
 
 /// Prints warnings about the rows of a group.
@@ -180,18 +195,13 @@ fn describe(RowProblem { table, rows, row, path, message, .. }: &RowProblem) -> 
 mod tests {
     use super::*;
     use quorate_client::ClientConfig;
-    use std::net::TcpListener;
 
     const TIMEOUT: Duration = Duration::from_millis(50);
 
-    fn client_of_stopped_node() -> Client {
-        let address = TcpListener::bind("127.0.0.1:0").and_then(|port| port.local_addr()).expect("a port");
-        let client = Client::lazy([address.to_string()], ClientConfig::default()).expect("an address");
-        client.with_deadline(TIMEOUT)
-    }
-
     #[tokio::test]
     async fn only_a_slow_check_is_repeated_with_more_time() {
+        let unused = Client::lazy(["127.0.0.1:1"], ClientConfig::default()).expect("an address");
+        let client = unused.with_deadline(TIMEOUT);
         for (needed, granted) in
             [(TIMEOUT, TIMEOUT), (TIMEOUT * 2, LONG_TIMEOUT), (Duration::MAX, LONG_TIMEOUT)]
         {
@@ -201,7 +211,7 @@ mod tests {
                 timeouts.borrow_mut().push(timeout);
                 async move { Ok(CheckRowsResponse { stopped: timeout < needed, ..Default::default() }) }
             };
-            let checked = repeat_if_slow(&client_of_stopped_node(), "a/shop", attempt).await;
+            let checked = repeat_if_slow(&client, "a/shop", attempt).await;
             assert_eq!(checked.expect("answered").stopped, granted < needed);
             let mut expected = vec![TIMEOUT, granted];
             expected.dedup();
@@ -209,12 +219,25 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn failed_check_stops_a_verification_but_not_a_report() {
-        let (client, group) = (client_of_stopped_node(), "a/shop".parse().expect("a name"));
-        let failure = verify(&client, &group, "a/shop@2").await.expect_err("nothing was checked");
-        assert_eq!(failure.reason, reason::UPGRADE_UNVERIFIED);
-        assert_eq!(report(&client, &group, "a/shop@2").await, Ok(()));
+    #[test]
+    fn failed_check_leaves_an_upgrade_unverified() {
+        let checked = Err(Failure::new(reason::UNREACHABLE, "no node answers"));
+        let judged = judge_verification(checked, &"a/shop".parse().expect("a name"), "a/shop@2");
+        assert_eq!(judged.expect_err("nothing was checked").reason, reason::UPGRADE_UNVERIFIED);
+    }
+
+    #[test]
+    fn failed_migration_stops_a_change_before_any_of_several_ranges_has_it() {
+        for occasion in [Occasion::Upgrade, Occasion::Rollback] {
+            let reasons = [false, true].map(|has_several_ranges| {
+                let migration_failure = Some(("a/shop:2".to_owned(), "a key is taken".to_owned()));
+                let findings =
+                    RowFindings { has_several_ranges, migration_failure, ..RowFindings::default() };
+                let judged = findings.judge(&"a/shop".parse().expect("a name"), "a/shop@2", occasion);
+                judged.err().map(|failure| failure.reason)
+            });
+            assert_eq!(reasons, [None, Some(reason::UPGRADE_FAILED.to_owned())]);
+        }
     }
 
     #[test]

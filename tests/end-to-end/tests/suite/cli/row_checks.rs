@@ -38,7 +38,8 @@ async fn upgrade_deploy_and_rollback_name_the_rows_that_they_would_lose() {
     let write =
         |name: &str, content: &[u8]| fs::write(cluster.directory().join(name), content).expect("written");
     let application = "tenant = 'a'\n[plugins.shop]\ncomponent = 'shop.wasm'\n[groups.shop]\nplugin = 'shop'\nordered = true\nsplit_at = ['m']";
-    write("quorate-app.toml", application.as_bytes());
+    // The probe's migration exceeds this limit.
+    write("quorate-app.toml", format!("{application}\nlimits.fuel_per_migration = 10000").as_bytes());
     write("shop.wasm", &predecessor());
     run(&cluster, "deploy --yes");
     let shop = cluster.client(ClientConfig::default()).expect("a client").group("a/shop");
@@ -52,7 +53,12 @@ async fn upgrade_deploy_and_rollback_name_the_rows_that_they_would_lose() {
 
     write("shop.wasm", &fs::read(component("probe-rust")).expect("the probe"));
     run(&cluster, "plugin upload a/shop@2 shop.wasm");
-    for line in ["group upgrade a/shop a/shop@2", "deploy --yes"] {
+    let exhausted =
+        assert_output(&cluster, "group upgrade a/shop a/shop@2", 1, "--limit fuel_per_migration=");
+    assert!(exhausted.stderr.contains("UPGRADE_FAILED"), "{exhausted:?}");
+    // A deployment checks the rows under the limit that it raises.
+    write("quorate-app.toml", format!("{application}\nlimits.fuel_per_migration = 9000000000").as_bytes());
+    for line in ["deploy --yes", "group upgrade a/shop a/shop@2"] {
         let refused = assert_output(&cluster, line, 1, FORGOTTEN).stderr;
         let left_behind = r#"table drafts, key 1 under the routing key "ada": it is in a table that the new version lacks (2 rows)"#;
         assert!(refused.contains(left_behind) && refused.contains("UPGRADE_DIFFERS"), "{refused}");

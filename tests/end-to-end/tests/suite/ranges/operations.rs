@@ -60,6 +60,29 @@ async fn upgrades_reach_new_ranges(cluster: &Cluster) {
     }
 }
 
+async fn upgrade_that_fails_in_a_later_range_is_a_problem_until_it_is_repeated(cluster: &Cluster) {
+    cluster.upload("kv").await;
+    cluster.upload("second-kv").await;
+    json(cluster, "group create test/half --plugin test/kv@1 --ordered --split-at m --fixed --replicas 1");
+    let range = handle(cluster, "half").for_key("trap-migrate");
+    let upgrade = "group upgrade test/half test/second-kv@1";
+    let expect_problem = async |is_expected: bool| {
+        wait::until("the list of problems follows", async || {
+            let problems = run(cluster, "cluster problems").stdout;
+            let is_listed = problems.contains("test/half run different plugin versions");
+            if is_listed == is_expected { Ok(()) } else { Err(problems) }
+        })
+        .await;
+    };
+    range.submit("put trap-migrate yes").await.expect("applied");
+    assert_fails(&run(cluster, upgrade), reason::UPGRADE_FAILED);
+    expect_problem(true).await;
+    assert!(run(cluster, "group logs test/half --traps").stdout.contains("migrate: "));
+    range.submit("delete trap-migrate").await.expect("applied");
+    json(cluster, upgrade);
+    expect_problem(false).await;
+}
+
 async fn tenant_at_storage_quota_can_split(cluster: &Cluster) {
     create_kv(cluster, "quota", "--ordered --fixed");
     pad(cluster, "quota", &KEYS).await;
@@ -148,6 +171,7 @@ async fn splits_work_with_upgrades_and_quotas_and_are_triggered_by_size_or_load(
     let cluster = cluster(3).await;
     cluster.upload("ledger-memory").await;
     upgrades_reach_new_ranges(&cluster).await;
+    upgrade_that_fails_in_a_later_range_is_a_problem_until_it_is_repeated(&cluster).await;
     tenant_at_storage_quota_can_split(&cluster).await;
     refused_slice_returns_to_source(&cluster).await;
     split_of_empty_range_names_a_remedy_that_works(&cluster);
