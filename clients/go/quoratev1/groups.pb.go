@@ -35,7 +35,7 @@ const (
 	RowProblemKind_ROW_PROBLEM_KIND_UNINDEXED RowProblemKind = 3
 	// The version would drop a field when it writes the row again.
 	RowProblemKind_ROW_PROBLEM_KIND_UNKNOWN_FIELD RowProblemKind = 4
-	// The migration erases a field that both versions declare from all rows of the table in this range.
+	// The migration erases a field that both versions declare from all rows of the table in this range, or all those rows.
 	RowProblemKind_ROW_PROBLEM_KIND_ERASED_FIELD RowProblemKind = 5
 )
 

@@ -54,29 +54,38 @@ fn read(
     migrated: &MigratedStore<'_>,
 ) -> Result<v1::CheckRowsResponse, HostFault> {
     let Some(mut check) = RowCheck::new(old, new) else { return Ok(v1::CheckRowsResponse::default()) };
+    check.set_bounds(&migrated.bounds.start, migrated.bounds.end.as_deref());
+    let scan_migrated = |range: &ScanRange| {
+        migrated.store.continue_scan(range).map_err(|error| HostFault::from_message(error.to_string()))
+    };
+    let mut is_complete = visit_all(&mut check, migrated, scan_migrated)?;
+    if is_complete && check.begin_stored_rows() {
+        is_complete = visit_all(&mut check, migrated, |range| migrated.original.scan(range))?;
+    }
+    let (rows, problems) = check.finish();
+    let problems = problems.into_iter().take(PROBLEMS_MAX).map(to_wire).collect();
+    Ok(v1::CheckRowsResponse { rows, problems, stopped: !is_complete, ..Default::default() })
+}
+
+/// Returns `false` if the time ran out first.
+fn visit_all(
+    check: &mut RowCheck<'_>,
+    migrated: &MigratedStore<'_>,
+    scan: impl Fn(&ScanRange) -> Result<Vec<(Bytes, Bytes)>, HostFault>,
+) -> Result<bool, HostFault> {
     let all = RowCheck::keys();
     let mut keys = KeyRange { start: all.start.into(), end: Some(all.end.into()) };
-    let stopped = loop {
-        let range = ScanRange { keys: keys.clone(), limit: BATCH_PAIRS, ..ScanRange::everything() };
-        let pairs = migrated
-            .store
-            .continue_scan(&range)
-            .map_err(|error| HostFault::from_message(error.to_string()))?;
-        let Some((last, _)) = pairs.last() else { break false };
+    loop {
+        let pairs = scan(&ScanRange { keys: keys.clone(), limit: BATCH_PAIRS, ..ScanRange::everything() })?;
+        let Some((last, _)) = pairs.last() else { return Ok(true) };
         if !(migrated.should_continue)() {
-            break true;
+            return Ok(false);
         }
         for (key, value) in &pairs {
-            let stored = || Ok::<_, HostFault>(migrated.original.get(key)?.map(Vec::from));
-            check.visit(key, value, migrated.hash_bytes, stored)?;
+            check.visit(key, value, migrated.hash_bytes);
         }
         keys.start = check.resume_after(last).into();
-    };
-    let (rows, mut problems) = check.finish();
-    // A row that was not read may have kept the field.
-    problems.retain(|problem| !stopped || problem.kind != RowProblemKind::ErasedField);
-    let problems = problems.into_iter().take(PROBLEMS_MAX).map(to_wire).collect();
-    Ok(v1::CheckRowsResponse { rows, problems, stopped, ..Default::default() })
+    }
 }
 
 fn to_wire(RowProblem { kind, table, rows, row, path, message }: RowProblem) -> v1::RowProblem {

@@ -13,7 +13,7 @@ use quorate_replica::{
     try_migration,
 };
 use quorate_transport::spawn_blocking_on;
-use quorate_types::{GroupName, MachineKind, PluginReference};
+use quorate_types::{Bounds, GroupName, MachineKind, PluginReference};
 use std::{sync::Arc, time::Instant};
 
 /// A store machine and a version to which it may upgrade.
@@ -31,6 +31,8 @@ pub struct MigratedStore<'a> {
     pub original: Arc<dyn StoreView>,
     /// The length of the hash with which the group's positions start.
     pub hash_bytes: usize,
+    /// The positions that the range owns.
+    pub bounds: Bounds,
     /// Whether there is time left to read more.
     pub should_continue: &'a dyn Fn() -> bool,
 }
@@ -90,9 +92,10 @@ impl Versions {
                 Err(fault) => return Err(fault.to_string()),
             };
             let hash_bytes = point.range.as_ref().map_or(0, |range| range.partitioning.position(b"").len());
+            let bounds = point.range.as_ref().map_or_else(Bounds::all, |range| range.bounds.clone());
             let started = Instant::now();
             let should_continue = &|| turn.may_continue(started, read_deadline);
-            read(MigratedStore { store, original: view, hash_bytes, should_continue })
+            read(MigratedStore { store, original: view, hash_bytes, bounds, should_continue })
                 .map(Ok)
                 .map_err(|fault| fault.to_string())
         });

@@ -63,29 +63,33 @@ impl<'a> ErasedFields<'a> {
         Self(fields)
     }
 
-    /// `stored` returns the row as it is before the migration, and `name` names it.
-    pub(super) fn visit<E>(
-        &mut self,
-        migrated: &Value,
-        stored: impl FnOnce() -> Result<Option<Vec<u8>>, E>,
-        name: impl Fn() -> String,
-    ) -> Result<(), E> {
-        self.0.retain(|erased| !has_value(migrated, &erased.steps, erased.default));
-        if self.0.is_empty() {
-            return Ok(());
-        }
-        let stored = serde_json::from_slice(&stored()?.unwrap_or_default()).unwrap_or_default();
-        for erased in self.0.iter_mut().filter(|erased| has_value(&stored, &erased.steps, erased.default)) {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn visit_migrated(&mut self, row: &Value) {
+        self.0.retain(|erased| !has_value(row, &erased.steps, erased.default));
+    }
+
+    /// Visits a row as it is before the migration, after all migrated rows. `name` names it.
+    pub(super) fn visit_stored(&mut self, row: &Value, name: impl Fn() -> String) {
+        for erased in self.0.iter_mut().filter(|erased| has_value(row, &erased.steps, erased.default)) {
             if erased.rows == 0 {
                 erased.first_row = name();
             }
             erased.rows += 1;
         }
-        Ok(())
     }
 
-    pub(super) fn first(self) -> Option<Erased<'a>> {
-        self.0.into_iter().find(|erased| erased.rows > 0)
+    /// Returns the fields that had values, outermost first, except the parts of such a field.
+    pub(super) fn finish(self) -> Vec<Erased<'a>> {
+        let mut found: Vec<Erased<'a>> = Vec::new();
+        for erased in self.0.into_iter().filter(|erased| erased.rows > 0) {
+            if !found.iter().any(|outer| erased.steps.starts_with(&outer.steps)) {
+                found.push(erased);
+            }
+        }
+        found
     }
 }
 

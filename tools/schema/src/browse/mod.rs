@@ -9,6 +9,7 @@ mod inspection;
 mod keys;
 mod kv;
 pub mod labels;
+mod losses;
 mod routes;
 mod row;
 mod row_check;

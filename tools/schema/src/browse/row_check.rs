@@ -4,8 +4,8 @@
 //! that matters. For example, if the new version gives `orders` a required field, each row of `orders` must have it.
 
 use super::{
-    erased_fields::{Erased, ErasedFields},
     keys::{KeyType, take_text, text},
+    losses::Succession,
     row::bytes_json,
     typed::{AFTER, ROWS},
     walk::{ROUTES, split_route},
@@ -21,6 +21,8 @@ use std::{collections::BTreeMap, ops::Range};
 /// The work for a row is bounded by this much for each of its bytes, and as much again as for this many bytes.
 const STEPS_PER_BYTE: usize = 100;
 const KEY_CHARS_MAX: usize = 100;
+const FOREIGN_ROW: &str = "has the routing key of another range, to which no migration can move it; export it, and \
+    import it with the new key";
 
 /// What a new version would do with some stored rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +35,7 @@ pub enum RowProblemKind {
     Unindexed,
     /// The new version would drop a field when it writes the row again.
     UnknownField,
-    /// The migration erases a field that both versions declare from all rows that were checked.
+    /// The migration erases a field that both versions declare from all rows of a table, or erases the rows themselves.
     ErasedField,
 }
 
@@ -56,8 +58,13 @@ pub struct RowCheck<'a> {
     new: &'a Description,
     /// The tables at risk by name, each with its new definition if there is one.
     tables: BTreeMap<&'a [u8], Option<&'a Table>>,
-    erased: BTreeMap<&'a [u8], ErasedFields<'a>>,
+    /// Empty unless the rows are migrated.
+    successions: Vec<Succession<'a>>,
+    /// Whether the second pass has begun, in which `tables` has the old definitions.
+    reads_stored_rows: bool,
     lost_routes: Option<LostRoutes>,
+    /// The start and the end of the positions that the range owns.
+    bounds: (&'a [u8], Option<&'a [u8]>),
     problems: BTreeMap<(Vec<u8>, RowProblemKind), RowProblem>,
     rows: u64,
 }
@@ -94,7 +101,7 @@ impl<'a> RowCheck<'a> {
     /// Returns `None` if no table is at risk.
     #[must_use]
     pub fn new(old: &'a Description, new: &'a Description) -> Option<Self> {
-        let (mut tables, mut erased) = (BTreeMap::new(), BTreeMap::new());
+        let (mut tables, mut successions) = (BTreeMap::new(), Vec::new());
         let (mut steps_left, new_tables) = (crate::compare::STEPS_MAX, new.tables.iter());
         let new_tables: BTreeMap<_, _> = new_tables.map(|table| (&table.name, table)).collect();
         let lost_routes = LostRoutes::find(old, new);
@@ -109,22 +116,30 @@ impl<'a> RowCheck<'a> {
             }) {
                 tables.insert(table.name.as_bytes(), next);
             }
-            if let Some(next) = next.filter(|_| old.state_version != new.state_version) {
-                erased.insert(table.name.as_bytes(), ErasedFields::new((old, table), (new, next)));
-            }
         }
         if old.state_version != new.state_version {
             // The migration may fill a new table, or an earlier version may have left rows in it.
             tables.extend(new.tables.iter().map(|table| (table.name.as_bytes(), Some(table))));
+            successions = Succession::all(old, new);
         }
         (!tables.is_empty()).then_some(Self {
             new,
             tables,
-            erased,
+            successions,
+            reads_stored_rows: false,
             lost_routes,
+            bounds: (&[], None),
             problems: BTreeMap::new(),
             rows: 0,
         })
+    }
+
+    /// Makes the check report the rows that a migration has put under another range's routing keys.
+    pub fn set_bounds(&mut self, start: &'a [u8], end: Option<&'a [u8]>) {
+        // Without routing keys, each range keeps its rows under the empty one.
+        if self.new.is_routed() {
+            self.bounds = (start, end);
+        }
     }
 
     /// Returns the store keys that hold rows.
@@ -133,28 +148,24 @@ impl<'a> RowCheck<'a> {
         ROUTES.to_vec()..vec![ROUTES[0], ROUTES[1] + 1]
     }
 
-    /// Checks a pair if it is a row at risk. `hash_bytes` is the length of the hash with which positions start. `stored`
-    /// returns the key's value before the migration.
-    ///
-    /// # Errors
-    /// Fails if `stored` does.
-    pub fn visit<E>(
-        &mut self,
-        key: &[u8],
-        value: &[u8],
-        hash_bytes: usize,
-        stored: impl FnOnce() -> Result<Option<Vec<u8>>, E>,
-    ) -> Result<(), E> {
-        let Some((position, name, row_key)) = split_row(key) else { return Ok(()) };
-        let Some(&table) = self.tables.get(&name[..]) else { return Ok(()) };
-        self.rows += 1;
+    /// Checks a pair if it is a row at risk. `hash_bytes` is the length of the hash with which positions start.
+    pub fn visit(&mut self, key: &[u8], value: &[u8], hash_bytes: usize) {
+        let Some((position, name, row_key)) = split_row(key) else { return };
+        let Some(&table) = self.tables.get(&name[..]) else { return };
         let routing_key = position.get(hash_bytes..).unwrap_or_default();
         let row_name = || row_name(table, routing_key, row_key);
         let row = table.and_then(|_| serde_json::from_slice(value).ok());
-        if let Some(erased) = self.erased.get_mut(&name[..]) {
-            erased.visit(row.as_ref().unwrap_or(&Value::Null), stored, row_name)?;
+        let fields = row.as_ref().unwrap_or(&Value::Null);
+        if self.reads_stored_rows {
+            let successions = self.successions.iter_mut().filter(|next| next.old.name.as_bytes() == name);
+            return successions.for_each(|next| next.visit_stored(fields, row_name));
         }
-        let problem = match self.lost_routes.and_then(|lost| lost.message(routing_key)) {
+        self.rows += 1;
+        let successions = self.successions.iter_mut().filter(|next| next.new.name.as_bytes() == name);
+        successions.for_each(|next| next.visit_migrated(fields));
+        let is_foreign = *position < *self.bounds.0 || self.bounds.1.is_some_and(|end| *position >= *end);
+        let lost_route = self.lost_routes.and_then(|lost| lost.message(routing_key));
+        let problem = match lost_route.or(is_foreign.then_some(FOREIGN_ROW)) {
             Some(message) => Some((RowProblemKind::LeftBehind, String::new(), message.to_owned())),
             None => self.examine(table, row_key, row.as_ref(), value.len()),
         };
@@ -165,7 +176,15 @@ impl<'a> RowCheck<'a> {
             });
             problem.rows += 1;
         }
-        Ok(())
+    }
+
+    /// Ends the pass over the migrated store. Returns whether the store before the migration must be visited next.
+    pub fn begin_stored_rows(&mut self) -> bool {
+        self.successions.retain(Succession::needs_stored_rows);
+        self.tables =
+            self.successions.iter().map(|next| (next.old.name.as_bytes(), Some(next.old))).collect();
+        self.reads_stored_rows = true;
+        !self.tables.is_empty()
     }
 
     /// Returns the key at which a scan continues after `key`. It skips the rest of an index, or of a table that is not at risk.
@@ -185,13 +204,8 @@ impl<'a> RowCheck<'a> {
     /// Returns the number of rows that were checked, and their problems by table.
     #[must_use]
     pub fn finish(mut self) -> (u64, Vec<RowProblem>) {
-        for (name, fields) in self.erased {
-            let Some(erased) = fields.first() else { continue };
-            let (kind, table) = (RowProblemKind::ErasedField, String::from_utf8_lossy(name).into());
-            let (path, Erased { rows, first_row: row, .. }) = (format!("row{}", erased.path()), erased);
-            let message =
-                "has a value, but no migrated row of its range has one; does the migration's old type lack it?".into();
-            self.problems.insert((name.to_vec(), kind), RowProblem { kind, table, rows, row, path, message });
+        for loss in self.successions.into_iter().filter_map(Succession::loss) {
+            self.problems.insert((loss.table.clone().into(), loss.kind), loss);
         }
         (self.rows, self.problems.into_values().collect())
     }

@@ -35,7 +35,7 @@ fn check(group: &Group, old: &Value, new: &Value) -> (Vec<String>, usize) {
     let Some(mut check) = RowCheck::new(&old, &new) else { return (Vec::new(), 0) };
     let (mut keys, mut reads) = (RowCheck::keys(), 0);
     while let Some((key, value)) = group.pairs.range(keys.clone()).next() {
-        check.visit(key, value, group.position(b"").len(), || Err("nothing is migrated")).expect("not read");
+        check.visit(key, value, group.position(b"").len());
         keys.start = check.resume_after(key);
         reads += 1;
     }
@@ -77,7 +77,7 @@ fn new_table_is_checked_after_a_migration() {
     put(&mut group, "", "added", "a", "7");
     let new = Description { state_version: 1, ..description(&json!({"added": table(&record(&json!({})))})) };
     let mut check = RowCheck::new(&old, &new).expect("the table is at risk");
-    group.pairs.iter().try_for_each(|(key, value)| check.visit(key, value, 0, || Err(()))).expect("not read");
+    group.pairs.iter().for_each(|(key, value)| check.visit(key, value, 0));
     assert_eq!(check.finish().1[0].kind, RowProblemKind::Misfit);
 }
 
@@ -101,11 +101,20 @@ fn rows_under_routing_keys_that_no_method_reaches_are_left_behind() {
     };
     let mixed = version(&[true, false]);
     assert!(RowCheck::new(&mixed, &version(&[false, true])).is_none());
+
+    let (migrated, position) = (Description { state_version: 1, ..mixed.clone() }, group.position(b"berlin"));
+    let after = [&position[..], &[0]].concat();
+    let mut check = RowCheck::new(&mixed, &migrated).expect("the table is at risk");
+    check.set_bounds(&position, Some(&after));
+    group.pairs.iter().for_each(|(key, value)| check.visit(key, value, group.position(b"").len()));
+    let found = check.finish().1.into_iter().map(|found| (found.kind, found.row, found.rows));
+    assert_eq!(Vec::from_iter(found), [(RowProblemKind::LeftBehind, r#""a""#.to_owned(), 1)]);
+
     for (routed, expected) in [(true, r#""a""#), (false, r#""a" under the routing key "berlin""#)] {
         let new = version(&[routed; 2]);
         let mut check = RowCheck::new(&mixed, &new).expect("the table is at risk");
         for (key, value) in &group.pairs {
-            check.visit(key, value, group.position(b"").len(), || Err(())).expect("not read");
+            check.visit(key, value, group.position(b"").len());
         }
         let found = check.finish().1.into_iter().map(|found| (found.kind, found.row, found.rows));
         assert_eq!(Vec::from_iter(found), [(RowProblemKind::LeftBehind, expected.to_owned(), 1)]);
@@ -128,19 +137,55 @@ fn field_that_a_migration_erases_from_all_rows_is_reported() {
     };
     let stored = group([FLOOR, r#"{"note":"x","tier":1}"#, r#"{"note":"y"}"#]);
     for (migrated, expected) in [
+        (["{}"; 3], r#"row.note of "b" x2 nor row.tier row.lines[].floor"#),
         ([FLOOR, r#"{"tier":1}"#, "{}"], r#"row.note of "b" x2"#),
         ([FLOOR, r#"{"note":"x","tier":0}"#, "{}"], r#"row.tier of "b" x1"#),
         ([r#"{"lines":["a",{}]}"#, r#"{"note":"x","tier":1}"#, "{}"], r#"row.lines[].floor of "a" x1"#),
         ([r#"{"note":"moved","tier":1}"#, FLOOR, "{}"], ""),
     ] {
-        let mut check = RowCheck::new(&old, &new).expect("the table is at risk");
-        for (key, value) in &group(migrated).pairs {
-            check.visit(key, value, 0, || Ok::<_, ()>(stored.pairs.get(key).cloned())).expect("read");
+        assert_eq!(losses((&old, &stored), (&new, &group(migrated))), expected);
+    }
+}
+
+/// Returns what the migration from one store to another has erased, as text.
+fn losses(old: (&Description, &Group), new: (&Description, &Group)) -> String {
+    let mut check = RowCheck::new(old.0, new.0).expect("the table is at risk");
+    new.1.pairs.iter().for_each(|(key, value)| check.visit(key, value, 0));
+    if check.begin_stored_rows() {
+        old.1.pairs.iter().for_each(|(key, value)| check.visit(key, value, 0));
+    }
+    let problems = check.finish().1.into_iter().filter(|found| found.kind == RowProblemKind::ErasedField);
+    let describe = |found: crate::browse::RowProblem| {
+        let others = found.message.split([',', ';']).filter(|part| part.contains("row."));
+        format!("{} of {} x{}{}", found.path, found.row, found.rows, others.collect::<String>())
+    };
+    problems.map(describe).collect()
+}
+
+#[test]
+fn loss_is_reported_after_a_rename_a_change_of_keys_and_the_clearing_of_a_table() {
+    const NOTE: &str = r#"{"note":"x"}"#;
+    let noted = table(&json!({"type": "object", "properties": {"note": {}}}));
+    let old = description(&json!({"rides": noted}));
+    let group = |table, rows: &[(&str, &str)]| {
+        let mut group = Group::default();
+        for (key, row) in rows {
+            put(&mut group, "", table, key, row);
         }
-        let problems = check.finish().1.into_iter().filter(|found| found.kind == RowProblemKind::ErasedField);
-        let found: Vec<_> =
-            problems.map(|found| format!("{} of {} x{}", found.path, found.row, found.rows)).collect();
-        assert_eq!(found.concat(), expected);
+        group
+    };
+    let stored = group("rides", &[("a", "{}"), ("b", NOTE)]);
+    for (name, rows, expected) in [
+        ("trips", &[("a", "{}"), ("b", "{}")][..], r#"row.note of "b" x1"#),
+        ("trips", &[("a", "{}"), ("b", NOTE)], ""),
+        // The table was removed, and the added one is unrelated.
+        ("trips", &[("z", "{}")], ""),
+        ("trips", &[], ""),
+        ("rides", &[("c", "{}"), ("d", "{}")], r#"row.note of "b" x1"#),
+        ("rides", &[], r#" of "a" x2"#),
+    ] {
+        let new = Description { state_version: 1, ..description(&json!({name: noted})) };
+        assert_eq!(losses((&old, &stored), (&new, &group(name, rows))), expected, "{name}: {rows:?}");
     }
 }
 
