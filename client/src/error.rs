@@ -29,6 +29,8 @@ pub struct ClientError {
     /// Whether the call failed in transit between client and node. The reason alone does not show this,
     /// because a reset stream is `INTERNAL`.
     pub(crate) is_transport_error: bool,
+    /// Whether a node was reached, but did not respond in time. The reason is then `UNREACHABLE`.
+    pub(crate) is_late: bool,
     /// Set if the last attempt went to the wrong key range of a sharded group, even if an earlier attempt
     /// makes the outcome unknown.
     pub(crate) misroute: Option<Misroute>,
@@ -58,6 +60,12 @@ impl Misroute {
 }
 
 impl ClientError {
+    /// Returns `true` if the call ran out of time on a node, or while it waited for a node's response.
+    #[must_use]
+    pub fn is_timeout(&self) -> bool {
+        self.is_late || self.reason == reason::DEADLINE_EXCEEDED
+    }
+
     /// Returns `true` if the request may have taken effect, or may do so later. After any other error, a command was
     /// not applied and will not be.
     ///
@@ -116,6 +124,7 @@ impl ClientError {
             cure: kind.remedy.to_owned(),
             metadata: Box::default(),
             is_transport_error: false,
+            is_late: false,
             misroute: None,
         }
     }
@@ -148,7 +157,17 @@ impl ClientError {
         let cause = metadata.remove(reason::metadata::CAUSE).unwrap_or_default();
         let remedy = metadata.remove(reason::metadata::CURE).unwrap_or_default();
         let misroute = Misroute::from_reason(&reason);
-        Self { code, reason, message, cause, cure: remedy, metadata, is_transport_error: false, misroute }
+        Self {
+            code,
+            reason,
+            message,
+            cause,
+            cure: remedy,
+            metadata,
+            is_transport_error: false,
+            is_late: false,
+            misroute,
+        }
     }
 
     /// Creates an `OUTCOME_UNKNOWN` error for a request whose response was lost.
@@ -271,6 +290,7 @@ impl ClientError {
             // Tonic reports an expired timeout as `Cancelled`, both in the client and in the node.
             Code::Cancelled if status.message() == TimeoutExpired(()).to_string() => Self {
                 message: format!("the node at {address} did not respond in time"),
+                is_late: true,
                 ..Self::unreachable(address, "").with_explanation(
                     "the node is slow or busy, the network is dropping responses, or the timeout is \
                      too short",
@@ -338,9 +358,11 @@ mod tests {
             let error = ClientError::from_grpc("a:1", &status);
             assert_eq!(error.message, "the node at a:1 did not respond in time");
             assert_eq!(error.reason, reason::UNREACHABLE, "programs match on the reason");
+            assert!(error.is_timeout());
         }
         let error = ClientError::from_grpc("a:1", &Status::cancelled("?"));
         assert_eq!(error.message, "the node at a:1 cannot be reached: ?");
+        assert!(!error.is_timeout());
     }
 
     #[test]

@@ -101,8 +101,8 @@ async fn repeat_if_slow<F: Future<Output = Result<CheckRowsResponse, ClientError
     let checked = attempt(client.clone()).await;
     let ran_out_of_time = match &checked {
         Ok(checked) => checked.stopped,
-        // The second reason includes a long wait for other verifications.
-        Err(error) => [reason::DEADLINE_EXCEEDED, reason::UPGRADE_UNVERIFIED].contains(&&*error.reason),
+        // That reason includes a long wait for other verifications.
+        Err(error) => error.is_timeout() || error.reason == reason::UPGRADE_UNVERIFIED,
     };
     if !ran_out_of_time {
         return checked;
