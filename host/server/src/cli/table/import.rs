@@ -15,7 +15,7 @@ use clap::{
 use futures::future::join_all;
 use quorate_client::{Client, Consistency, GroupHandle, Outcome};
 use quorate_import::{Answer, BadRow, Batches, InputError, Limits, Options, Row, Stop, Tally, Target};
-use quorate_proto::{errors, reason};
+use quorate_proto::{errors, reason, v1::DescribeGroupResponse};
 use quorate_schema::naming::printable;
 use serde::Serialize;
 use std::{
@@ -123,7 +123,7 @@ pub(super) async fn run(arguments: ImportArguments, output: Output) -> Result<()
     let bar = input.progress.bar();
     let client = connect(&destination.server)?;
     let (group, table) = (destination.group.to_string(), destination.table.clone());
-    let (group_id, target, limits) = find_target(&client, &group, &table).await.map_err(with_role)?;
+    let (version, target, limits) = find_target(&client, &group, &table).await.map_err(with_role)?;
 
     let mut chunks = spawn_reader(input.reader, target.clone(), options.clone());
     let (handle, mut batches) = (client.group(&group), Batches::new(&target, &options, limits));
@@ -144,7 +144,7 @@ pub(super) async fn run(arguments: ImportArguments, output: Output) -> Result<()
                     batches.tally.bad
                 ));
             }
-            check_identity(&client, &group, group_id).await?;
+            check_unchanged(&client, &group, &version).await?;
         }
         Ok(())
     };
@@ -187,15 +187,19 @@ impl ImportArguments {
     }
 }
 
-/// Returns the group's ID, the table, and the group's limits.
+/// Returns the group's version, the table, and the group's limits.
 async fn find_target(
     client: &Client,
     group: &str,
     table: &str,
-) -> Result<(u64, Arc<Target>, Limits), Failure> {
+) -> Result<(GroupVersion, Arc<Target>, Limits), Failure> {
     // This checks the role, and fails unless the plugin is typed or is `kv`.
     client.list_tables(group).await?;
-    let record = client.describe_group(group).await?.group.unwrap_or_default();
+    let described = client.describe_group(group).await?;
+    let (version, record) = (GroupVersion::of(&described), described.group.unwrap_or_default());
+    if record.sharding.is_some() {
+        require_one_version(client, group).await?;
+    }
     let target = match describe::outcome(client, group, Consistency::Linearizable).await? {
         Outcome::Reply(json) => {
             Target::typed(describe::parse(group, &json)?, table, record.sharding.is_some())
@@ -213,7 +217,18 @@ async fn find_target(
         command_bytes_max: limits.command_bytes_max(),
         events_per_command_max: limits.events_per_command_max(),
     };
-    Ok((record.id, target.into(), limits))
+    Ok((version, target.into(), limits))
+}
+
+/// Rows are checked against one description, and another version would ignore the fields that it lacks.
+async fn require_one_version(client: &Client, group: &str) -> Result<(), Failure> {
+    let ranges = client.list_ranges(group, false).await?.ranges;
+    let Some([one, other]) = ranges.array_windows().find(|[one, other]| one.plugin != other.plugin) else {
+        return Ok(());
+    };
+    Err(Failure::new(reason::IMPORT_REFUSED, format!("the ranges of {group} run different versions"))
+        .cause(format!("{} runs {}, and {} runs {}", one.name, one.plugin, other.name, other.plugin))
+        .remedy("upgrade the whole group to one version, or wait for its upgrade to end"))
 }
 
 /// Each request of [`find_target`] would name another role, and none the one that allows them all.
@@ -224,17 +239,41 @@ fn with_role(failure: Failure) -> Failure {
     Failure { message: "an import requires the publish role in the group's tenant".to_owned(), ..failure }
 }
 
-/// Fails if the name now belongs to another group, which lacks the rows that were sent before. Commands follow the name.
-async fn check_identity(client: &Client, group: &str, id: u64) -> Result<(), Failure> {
-    let described = client.describe_group(group).await.map_err(Failure::from).map_err(with_repeat)?;
-    if described.group.is_some_and(|current| current.id == id) {
-        return Ok(());
+/// What must stay the same during an import, whose commands follow the group's name.
+struct GroupVersion {
+    id: u64,
+    /// The number of the latest upgrade that is running or has succeeded, and whether it has ended.
+    upgrade: Option<(u64, bool)>,
+}
+
+impl GroupVersion {
+    fn of(described: &DescribeGroupResponse) -> Self {
+        let upgrades = described.upgrades.iter().filter(|upgrade| {
+            upgrade.settings.is_none()
+                && upgrade.outcome.as_ref().is_none_or(|outcome| outcome.failure.is_empty())
+        });
+        Self {
+            id: described.group.as_ref().map_or(0, |group| group.id),
+            upgrade: upgrades.map(|upgrade| (upgrade.number, upgrade.outcome.is_some())).max(),
+        }
     }
-    Err(Failure::new(reason::GROUP_NOT_FOUND, format!("{group} was replaced during the import"))
-        .cause(
-            "the group was restored or created again, so it has only some of the rows that are counted above",
-        )
-        .remedy(REPEAT))
+}
+
+/// Fails if the rows that were sent may be gone, or may have reached a version with other fields.
+async fn check_unchanged(client: &Client, group: &str, before: &GroupVersion) -> Result<(), Failure> {
+    let described = client.describe_group(group).await.map_err(Failure::from).map_err(with_repeat)?;
+    let now = GroupVersion::of(&described);
+    if now.id != before.id {
+        return Err(Failure::new(reason::GROUP_NOT_FOUND, format!("{group} was replaced during the import"))
+            .cause("the group was restored or created again, so it has only some of the rows that are counted above")
+            .remedy(REPEAT));
+    }
+    if now.upgrade != before.upgrade {
+        return Err(Failure::new(reason::IMPORT_REFUSED, format!("{group} changed its version during the import"))
+            .cause("the rows were checked against the earlier version, and the new one ignores the fields that it lacks")
+            .remedy("once the upgrade has ended, run the import again with --replace"));
+    }
+    Ok(())
 }
 
 /// Reads on a thread of its own, so that the next chunk is ready when the last one is stored.

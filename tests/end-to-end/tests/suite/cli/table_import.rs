@@ -2,6 +2,7 @@
 
 use crate::api::retained_events::assert_fails;
 use quorate_end_to_end::{BackgroundProcess, Cluster, Output, Settings, binary, quorate_in, wait};
+use quorate_guests::typed_store::editor;
 use quorate_proto::reason;
 use serde_json::{Value, json};
 use std::{fs, process::Command};
@@ -143,24 +144,39 @@ async fn import_stops_at_a_full_quota_and_continues_once_it_is_raised() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn import_fails_if_its_group_is_replaced_halfway() {
+async fn import_fails_if_its_group_is_replaced_or_upgraded_halfway() {
     let cluster = start(1).await;
     let create = "group create test/copy --plugin test/probe-rust@1";
     json(&cluster, create);
+    cluster.upload_bytes(1, "test/probe-rust@2", &editor()).await.expect("it is valid");
     let value = json!({"value": "x".repeat(600_000)});
     let row = |id| format!("{}\n", json!({"routing_key": "r", "key": ["k", id], "value": value}));
-    // The first 14 rows fill a chunk. The last one waits for the end of the input.
-    write(&cluster, "rows.jsonl", &(0..15).map(row).collect::<String>());
-    let import = start_import(&cluster, "rows");
-    wait::until("the first chunk is stored", async || {
-        let output = run(&cluster, r#"table get test/copy rows ["k",13] --key r"#);
-        if output.code == 0 { Ok(()) } else { Err(output.stderr) }
-    })
-    .await;
-    json(&cluster, "group delete test/copy");
-    json(&cluster, create);
-    write(&cluster, "end", "");
-    assert_fails(&import.finish().await, reason::GROUP_NOT_FOUND);
+    // The first 14 rows fill a chunk. The next one is unfinished until the input ends, and then bad, so it is never sent.
+    write(&cluster, "rows.jsonl", &((0..14).map(row).collect::<String>() + &row(14)[..100_000]));
+    for (changes, reason) in [
+        (&["group delete test/copy", create][..], reason::GROUP_NOT_FOUND),
+        (&["group upgrade test/copy test/probe-rust@2 --accept-differences"], reason::IMPORT_REFUSED),
+    ] {
+        let import = start_import(&cluster, "rows");
+        wait::until("the first chunk is stored", async || {
+            let output = run(&cluster, r#"table get test/copy rows ["k",13] --key r"#);
+            if output.code == 0 { Ok(()) } else { Err(output.stderr) }
+        })
+        .await;
+        for change in changes {
+            json(&cluster, change);
+        }
+        write(&cluster, "end", "");
+        assert_fails(&import.finish().await, reason);
+        fs::remove_file(cluster.directory().join("end")).expect("removed");
+    }
+
+    json(&cluster, "group create test/mixed --plugin test/probe-rust@1 --ordered --split-at m");
+    let ranges = json(&cluster, "group ranges test/mixed");
+    let upper = ranges["ranges"][1]["name"].as_str().expect("a name");
+    json(&cluster, &format!("group upgrade {upper} test/probe-rust@2"));
+    let refused = run(&cluster, "table import test/mixed rows rows.jsonl");
+    assert!(refused.code == 1 && refused.stderr.contains("run different versions"), "{refused:?}");
 }
 
 fn bad_rows_are_reported_and_corrected(cluster: &Cluster) {
