@@ -177,7 +177,7 @@ sys.unraisablehook = _note_unraisable
 
 
 def _explained(method: Callable[..., object]) -> Callable[..., object]:
-    """Renews the random numbers, explains an import that comes too late, and traps if a coroutine was never awaited."""
+    """Renews the random numbers, explains a late import or an exit, and traps if a coroutine was never awaited."""
 
     def explained(*values: object) -> object:
         _generator.is_stale = True
@@ -186,6 +186,9 @@ def _explained(method: Callable[..., object]) -> Callable[..., object]:
         except ImportError as error:
             error.msg = f"{error.msg}; modules cannot be loaded at run time, so import it at the top of machine.py"
             raise
+        except SystemExit as error:
+            # The interpreter would exit without a traceback.
+            raise RuntimeError("a plugin must not exit; reject the request instead") from error
         finally:
             if _never_awaited:
                 raise RuntimeError(

@@ -24,7 +24,7 @@ pub const INITIAL_TIME_MS: u64 = 1_000;
 pub struct ScriptReplica {
     inner: InMemoryReplica,
     /// Collects the lines that the plugin logs while its state is saved or loaded.
-    log: MemoryLog,
+    pub(crate) log: MemoryLog,
     /// The clock, from which entries take their log time.
     pub(crate) time_ms: u64,
     caller: Option<Caller>,
@@ -192,7 +192,8 @@ impl ScriptReplica {
         self.inner.disk.plugins.add(subject.digest, plugin);
         let order = Order::Activate(Activation { number: self.inner.index(), plugin: subject.digest });
         let result = self.append(EntryBody::Order { time_ms: self.time_ms, order })?;
-        Ok(result.activation.and_then(|record| record.failure.clone()))
+        let failure = result.activation.and_then(|record| record.failure.clone());
+        Ok(failure.map(|failure| self.log.with_whole_stack(failure)))
     }
 
     /// Runs a command on a temporary instance, as if it were the next entry, and discards its effects. Returns `None`

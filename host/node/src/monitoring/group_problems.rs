@@ -90,8 +90,8 @@ fn describe_replica_issue(name: &GroupName, issue: HealthIssue) -> Option<(&'sta
         HealthIssue::SnapshotFailed(_) => (
             "cannot take snapshots",
             format!(
-                "Find the cause with `quorate group describe {name}`. After a disk error, repair the disk and restart the \
-                 node. Until then, the log keeps growing."
+                "Find the cause with `quorate group describe {name}`, and a plugin's trap with `quorate group logs {name} --traps`. \
+                 After a disk error, repair the disk and restart the node. Until then, the log keeps growing."
             ),
         ),
         HealthIssue::Oversized => (

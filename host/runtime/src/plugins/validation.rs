@@ -47,21 +47,22 @@ pub fn validate_and_log(
     let determinism = check_determinism_and_log(plugin, checked.digest, commands, on_log)?;
     match unusable_reason(&determinism) {
         None => Ok(ValidatedPlugin { checked, determinism }),
-        Some(detail) => Err(RequestError::PluginRefused {
-            kind: errors::PLUGIN_DOES_NOT_RUN,
-            detail,
-            remedy: errors::PLUGIN_DOES_NOT_RUN.remedy,
-        }),
+        Some((detail, remedy)) => {
+            Err(RequestError::PluginRefused { kind: errors::PLUGIN_DOES_NOT_RUN, detail, remedy })
+        }
     }
 }
 
-/// Returns the reason why a deterministic plugin is still unusable in any group, if it is.
-fn unusable_reason(determinism: &DeterminismReport) -> Option<String> {
+/// Returns the reason why a deterministic plugin is still unusable in any group, and the remedy, if it is.
+fn unusable_reason(determinism: &DeterminismReport) -> Option<(String, &'static str)> {
     if let Some(Err(detail)) = &determinism.snapshot {
-        return Some(format!("the plugin failed to resume from its own saved state: {detail}"));
+        let remedy = "make `save` succeed after any command, and `load` read all that it writes; `quorate plugin check` runs \
+            the same checks as a node";
+        return Some((format!("the plugin failed to resume from its own saved state: {detail}"), remedy));
     }
     let trap = determinism.first_trap.as_ref().filter(|_| determinism.trapped == determinism.commands)?;
-    Some(format!("the plugin trapped on all {} test commands: {trap}", determinism.commands))
+    let detail = format!("the plugin trapped on all {} test commands: {trap}", determinism.commands);
+    Some((detail, errors::PLUGIN_DOES_NOT_RUN.remedy))
 }
 
 impl From<DeterminismFailure> for RequestError {

@@ -49,6 +49,14 @@ impl RecentLog {
         let message = message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned();
         let record = LogRecord { time_ms, index, level, message };
         ring.bytes += record.bytes();
+        // The retries of one call would otherwise displace all other traps.
+        if level.is_none()
+            && ring.bytes > bytes_max
+            && let Some(repeated) = ring.records.iter().position(|earlier| earlier.message == record.message)
+        {
+            ring.bytes -= record.bytes();
+            ring.records.remove(repeated);
+        }
         while let Some(oldest) = ring.records.pop_front_if(|_| ring.bytes > bytes_max) {
             ring.bytes -= oldest.bytes();
         }
@@ -64,6 +72,15 @@ impl RecentLog {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn repeats_of_a_trap_evict_each_other() {
+        let mut log = RecentLog::default();
+        log.push(0, 0, None, "the cause");
+        (1..=100).for_each(|index| log.push(0, index, None, &"x".repeat(900)));
+        let indexes: Vec<_> = log.records().iter().map(|record| record.index).collect();
+        assert_eq!(indexes, [0].into_iter().chain(93..=100).collect::<Vec<_>>());
+    }
 
     #[test]
     fn flood_of_log_lines_is_bounded_and_evicts_no_trap_record() {

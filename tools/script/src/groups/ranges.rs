@@ -3,7 +3,7 @@
 use crate::{GroupSetup, PluginUnderTest, ScriptReplica, data::DisplayBytes};
 use bytes::Bytes;
 use quorate_replica::{RangeOrder, Release, ReplicaFault, SetBounds, in_memory::group, ports::HostFault};
-use quorate_types::{Bounds, GroupId, Partitioning, RangeState, Slice, SliceId, Verdict};
+use quorate_types::{Bounds, GroupId, Partitioning, Slice, SliceId, Verdict};
 
 /// The limits on the length of the top position: a string of `FF` bytes that `has_state_from` assumes to be
 /// above all state.
@@ -142,7 +142,7 @@ impl ScriptRanges {
         let slice = release(range, range.group_id(), &mut self.resharding_id, floor, bytes)?.id;
         let state =
             range.apply_order(RangeOrder::Settle { slice, verdict: Verdict::Refused(String::new()) })?;
-        if state.outgoing.is_some() { Err(release_error(&state)) } else { Ok(()) }
+        if state.outgoing.is_some() { Err(release_error(range)) } else { Ok(()) }
     }
 
     /// Merges the range that owns `key` with its upper neighbor, or else with its lower one, if it has one.
@@ -204,7 +204,7 @@ fn release(
         relaxes_timers: false,
     };
     let state = range.apply_order(RangeOrder::Release(release))?;
-    state.outgoing.clone().ok_or_else(|| release_error(&state))
+    state.outgoing.clone().ok_or_else(|| release_error(range))
 }
 
 fn adopt(target: &mut ScriptReplica, source: &ScriptReplica, slice: &Slice) -> Result<(), ReshardingError> {
@@ -213,7 +213,9 @@ fn adopt(target: &mut ScriptReplica, source: &ScriptReplica, slice: &Slice) -> R
         let received_bytes = target.range().received_bytes(slice.id);
         match target.apply_order(RangeOrder::Adopt(part))?.verdict_on(slice) {
             Some(Verdict::Adopted) => break,
-            Some(Verdict::Refused(reason)) => return Err(ReshardingError::Plugin(reason)),
+            Some(Verdict::Refused(reason)) => {
+                return Err(ReshardingError::Plugin(target.log.with_whole_stack(reason)));
+            }
             None if target.range().received_bytes(slice.id) > received_bytes => {}
             None => {
                 let fault = HostFault::from_message("the target ignored a part");
@@ -271,11 +273,10 @@ fn has_state_from(
     Ok(discard(range, resharding_id, floor)? > empty_bytes)
 }
 
-fn release_error(range: &RangeState) -> ReshardingError {
-    let failure = range.progress.failure.as_ref();
-    ReshardingError::Plugin(
-        failure.map_or_else(|| "the floor is above the range".into(), ToString::to_string),
-    )
+fn release_error(range: &ScriptReplica) -> ReshardingError {
+    let failure = range.range().progress.failure.as_ref().map(ToString::to_string);
+    let failure = failure.map(|failure| range.log.with_whole_stack(failure));
+    ReshardingError::Plugin(failure.unwrap_or_else(|| "the floor is above the range".into()))
 }
 
 fn no_progress_error() -> ReshardingError {

@@ -248,6 +248,7 @@ fn traps_and_profiles_in_python() {
         ("hoard", &[OUT_OF_MEMORY, &logged("hoard")]),
         ("wait", &[WAITING, &project.frame("Faults.wait", "wait")]),
         ("block", &["would wait forever", &logged("block")]),
+        ("leave", &["must not exit", &logged("leave")]),
     ]);
     project.assert_ratio();
 }

@@ -292,4 +292,8 @@ class Faults(Machine):
     @command
     def block(self, ctx: Context) -> None:
         threading.Event().wait()  # block
+
+    @command
+    def leave(self, ctx: Context) -> None:
+        raise SystemExit(1)  # leave
 "#;
