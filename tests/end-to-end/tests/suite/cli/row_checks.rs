@@ -38,8 +38,7 @@ async fn upgrade_deploy_and_rollback_name_the_rows_that_they_would_lose() {
     let write =
         |name: &str, content: &[u8]| fs::write(cluster.directory().join(name), content).expect("written");
     let application = "tenant = 'a'\n[plugins.shop]\ncomponent = 'shop.wasm'\n[groups.shop]\nplugin = 'shop'\nordered = true\nsplit_at = ['m']";
-    // The probe's migration exceeds this limit.
-    write("quorate-app.toml", format!("{application}\nlimits.fuel_per_migration = 10000").as_bytes());
+    write("quorate-app.toml", application.as_bytes());
     write("shop.wasm", &predecessor());
     run(&cluster, "deploy --yes");
     let shop = cluster.client(ClientConfig::default()).expect("a client").group("a/shop");
@@ -53,12 +52,7 @@ async fn upgrade_deploy_and_rollback_name_the_rows_that_they_would_lose() {
 
     write("shop.wasm", &fs::read(component("probe-rust")).expect("the probe"));
     run(&cluster, "plugin upload a/shop@2 shop.wasm");
-    let exhausted =
-        assert_output(&cluster, "group upgrade a/shop a/shop@2", 1, "--limit fuel_per_migration=");
-    assert!(exhausted.stderr.contains("UPGRADE_FAILED"), "{exhausted:?}");
-    // A deployment checks the rows under the limit that it raises.
-    write("quorate-app.toml", format!("{application}\nlimits.fuel_per_migration = 9000000000").as_bytes());
-    for line in ["deploy --yes", "group upgrade a/shop a/shop@2"] {
+    for line in ["group upgrade a/shop a/shop@2", "deploy --yes"] {
         let refused = assert_output(&cluster, line, 1, FORGOTTEN).stderr;
         let left_behind = r#"table drafts, key 1 under the routing key "ada": it is in a table that the new version lacks (2 rows)"#;
         assert!(refused.contains(left_behind) && refused.contains("UPGRADE_DIFFERS"), "{refused}");
@@ -68,6 +62,14 @@ async fn upgrade_deploy_and_rollback_name_the_rows_that_they_would_lose() {
     run(&cluster, "group snapshot a/shop");
     assert_output(&cluster, "group upgrade a/shop a/shop@2 --verify", 1, FORGOTTEN);
     assert_output(&cluster, "group upgrade a/shop a/shop@2 --verify-only --accept-differences", 0, FORGOTTEN);
+
+    run(&cluster, "group set a/shop --limit fuel_per_migration=10000");
+    let exhausted =
+        assert_output(&cluster, "group upgrade a/shop a/shop@2", 1, "--limit fuel_per_migration=");
+    assert!(exhausted.stderr.contains("UPGRADE_FAILED"), "{exhausted:?}");
+    // A deployment checks the rows under the limit that it raises.
+    write("quorate-app.toml", format!("{application}\nlimits.fuel_per_migration = 9000000000").as_bytes());
+    assert_output(&cluster, "deploy --yes", 1, FORGOTTEN);
 
     submit("ada", draft(b"ada", b"")).await;
     submit("zoë", [draft("zoë".as_bytes(), b""), edit(&order_key("zoë".as_bytes(), 999), b"")].concat())

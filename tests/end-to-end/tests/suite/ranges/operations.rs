@@ -171,11 +171,11 @@ async fn splits_work_with_upgrades_and_quotas_and_are_triggered_by_size_or_load(
     let cluster = cluster(3).await;
     cluster.upload("ledger-memory").await;
     upgrades_reach_new_ranges(&cluster).await;
-    upgrade_that_fails_in_a_later_range_is_a_problem_until_it_is_repeated(&cluster).await;
     tenant_at_storage_quota_can_split(&cluster).await;
     refused_slice_returns_to_source(&cluster).await;
     split_of_empty_range_names_a_remedy_that_works(&cluster);
     consumer_deleted_during_split_stays_deleted(&cluster).await;
+    upgrade_that_fails_in_a_later_range_is_a_problem_until_it_is_repeated(&cluster).await;
     driver_splits_by_size_and_by_load(&cluster).await;
 }
 
