@@ -193,13 +193,13 @@ async fn find_target(
     group: &str,
     table: &str,
 ) -> Result<(GroupVersion, Arc<Target>, Limits), Failure> {
-    // This checks the role, and fails unless the plugin is typed or is `kv`.
-    client.list_tables(group).await?;
     let described = client.describe_group(group).await?;
     let (version, record) = (GroupVersion::of(&described), described.group.unwrap_or_default());
     if record.sharding.is_some() {
         require_one_version(client, group).await?;
     }
+    // This checks the role, and fails unless the plugin is typed or is `kv`.
+    client.list_tables(group).await?;
     let target = match describe::outcome(client, group, Consistency::Linearizable).await? {
         Outcome::Reply(json) => {
             Target::typed(describe::parse(group, &json)?, table, record.sharding.is_some())
