@@ -50,6 +50,7 @@ const SUITES: &[Suite] = &[
         ],
         &[Server, Plugins("rust"), Files(&["tests/typed"])],
     ),
+    any_tier(&[("quorate-benchmarks", &["node_runs_minimal_store_component"])], &[Server, Plugins("rust")]),
     any_tier(&[(NACOS, &[]), (XTASK, &["package::tests"])], &[Server]),
     any_tier(&[(CLIENTS, &[])], &[RustClient, Files(&["tests/clients"])]),
     any_tier(&[(CLIENTS, &["quickstarts"])], &[Files(&["client", "docs/libraries.md"])]),
