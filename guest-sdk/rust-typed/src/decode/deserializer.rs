@@ -157,13 +157,10 @@ impl Fields<'_> {
         let state = self.current.state;
         for (name, json) in self.rest.by_ref() {
             if let Some((_, known)) = self.struct_info
+                && state.is_strict
                 && !known.contains(&name.as_str())
             {
-                if state.is_strict {
-                    return Err(ValidationError::unknown_field(name, known));
-                }
-                // The struct must not see it, because it may have `deny_unknown_fields`.
-                continue;
+                return Err(ValidationError::unknown_field(name, known));
             }
             if !(json.is_null() && state.not_nullable.borrow().contains(&(self.struct_info, name.clone()))) {
                 (self.name, self.current.json) = (name, json);
