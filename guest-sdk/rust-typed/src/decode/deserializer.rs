@@ -16,11 +16,24 @@ type StructInfo = (&'static str, Names);
 
 #[derive(Default)]
 pub(super) struct State {
-    pub(super) is_strict: bool,
+    is_strict: bool,
     /// Whether serde has read a value without specifying its type, and so may have buffered it. Strict
     /// decoding then also checks the input against the schema.
     pub(super) has_buffered: Cell<bool>,
-    pub(super) not_nullable: RefCell<Vec<(Option<StructInfo>, String)>>,
+    not_nullable: RefCell<Vec<(Option<StructInfo>, String)>>,
+    /// The structs that have refused a field that they lack, as with `deny_unknown_fields`.
+    closed_structs: RefCell<Vec<StructInfo>>,
+}
+
+impl State {
+    pub(super) fn strict() -> Self {
+        Self { is_strict: true, ..Self::default() }
+    }
+
+    /// Returns the number of refusals that another attempt would avoid.
+    pub(super) fn refusals(&self) -> usize {
+        self.not_nullable.borrow().len() + self.closed_structs.borrow().len()
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -156,11 +169,14 @@ impl Fields<'_> {
     fn advance(&mut self) -> Decoded<bool> {
         let state = self.current.state;
         for (name, json) in self.rest.by_ref() {
-            if let Some((_, known)) = self.struct_info
-                && state.is_strict
+            if let Some(info @ (_, known)) = self.struct_info
+                && (state.is_strict || state.closed_structs.borrow().contains(&info))
                 && !known.contains(&name.as_str())
             {
-                return Err(ValidationError::unknown_field(name, known));
+                if state.is_strict {
+                    return Err(ValidationError::unknown_field(name, known));
+                }
+                continue;
             }
             if !(json.is_null() && state.not_nullable.borrow().contains(&(self.struct_info, name.clone()))) {
                 (self.name, self.current.json) = (name, json);
@@ -168,6 +184,12 @@ impl Fields<'_> {
             }
         }
         Ok(false)
+    }
+
+    fn record_key_failure(&self, error: ValidationError) -> ValidationError {
+        let closed = self.struct_info.filter(|(_, known)| !known.contains(&self.name));
+        self.current.state.closed_structs.borrow_mut().extend(closed);
+        if error.path.is_empty() { error.at(self.name) } else { error }
     }
 
     fn record_failure(&self, error: ValidationError) -> ValidationError {
@@ -187,7 +209,7 @@ impl<'a> MapAccess<'a> for Fields<'a> {
         }
         let has_buffered = self.struct_info.is_none().then_some(&self.current.state.has_buffered);
         let key = seed.deserialize(FieldName::<ValidationError>::new(self.name, has_buffered));
-        key.map(Some).map_err(|error| if error.path.is_empty() { error.at(self.name) } else { error })
+        key.map(Some).map_err(|error| self.record_key_failure(error))
     }
 
     fn next_value_seed<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Decoded<S::Value> {

@@ -28,7 +28,7 @@ pub(crate) use forward;
 
 /// Decodes arguments, in which an unknown field is an error.
 pub(crate) fn strict<T: Data>(json: &Value) -> Result<T, ValidationError> {
-    let state = State { is_strict: true, ..State::default() };
+    let state = State::strict();
     let result = decode(json, &state);
     if state.has_buffered.get() {
         buffered::check(schema::<T>, json)?;
@@ -44,12 +44,13 @@ pub(crate) fn lenient<T: DeserializeOwned>(json: &Value) -> Result<T, Validation
 /// Decodes `json`, treating `null` as absent in fields that are not nullable.
 ///
 /// serde does not reveal which fields have a default. So if a field refuses `null`, decoding restarts with
-/// its nulls treated as absent. That happens at most once for each field of a type.
+/// its nulls treated as absent. That happens at most once for each field of a type. In the same way, a struct
+/// that refuses an unknown field of stored data is no longer shown any.
 fn decode<T: DeserializeOwned>(json: &Value, state: &State) -> Result<T, ValidationError> {
     loop {
-        let known = state.not_nullable.borrow().len();
+        let known = state.refusals();
         let result = T::deserialize(Decoder { json, state });
-        if state.not_nullable.borrow().len() == known {
+        if state.refusals() == known {
             return result;
         }
     }

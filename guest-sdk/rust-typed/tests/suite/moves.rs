@@ -92,3 +92,17 @@ fn converting_a_table_whose_key_has_changed_names_the_remedy() {
     let error = upgrade(|state| state.convert(&New::SEATS, |_, seat: Seat| seat)).err().unwrap();
     assert!(error.contains("`move_rows`"), "{error}");
 }
+
+#[test]
+fn removed_field_is_ignored_even_by_a_type_that_denies_unknown_fields() {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Bare {}
+
+    let upgraded = upgrade(|state| {
+        state.move_rows("seats", &New::SEATS, |key: u32, Bare {}| {
+            (key.to_string(), Seat { code: format!("c{key}") })
+        });
+    });
+    assert_eq!(upgraded.err(), None);
+}
