@@ -70,6 +70,12 @@ impl<'text> Import<'text> {
             Some(old) if old == value && (self.is_sequences || expiry::get(store, slot) == deadline_ms) => {
                 return Ok("unchanged");
             }
+            // The numbers are big-endian, so they compare like their bytes.
+            Some(old) if self.is_sequences && *old > *value => {
+                return Err(
+                    "the sequence is further ahead, and would repeat numbers; `reset` it first".to_owned()
+                );
+            }
             Some(_) if self.replace => "replaced",
             Some(_) => return Ok("kept"),
         };

@@ -27,6 +27,13 @@ fn imported_sequence_continues() {
     let mut kv = kv();
     assert_eq!(kv.apply("import sequences ; ids 41 ; ids 41").reply_text(), "added\nunchanged");
     assert_eq!(kv.apply("allocate ids 1").reply_text(), "42 42");
+    let replaced = kv.apply("import sequences replace ; ids 41 ; ids 256").reply_text().to_owned();
+    assert!(
+        replaced.starts_with("refused the sequence is") && replaced.ends_with("\nreplaced"),
+        "{replaced}"
+    );
+    assert_eq!(kv.apply("reset ids").reply_text(), "ok");
+    assert_eq!(kv.apply("import sequences replace ; ids 41").reply_text(), "added");
 }
 
 #[test]
