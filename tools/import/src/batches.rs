@@ -156,7 +156,7 @@ impl<'a> Batches<'a> {
                 Verdict::Added => self.tally.added += 1,
                 Verdict::Replaced => self.tally.replaced += 1,
                 Verdict::Unchanged => self.tally.unchanged += 1,
-                Verdict::Refused(problem) => self.tally.refuse(problem.at(row.line)),
+                Verdict::Refused(problem) => self.tally.refuse(problem.in_columns(self.options).at(row.line)),
                 Verdict::Elsewhere => {
                     moved.push(row);
                     continue;

@@ -102,6 +102,9 @@ impl<'a> Cells<'a> {
             Shape::Decimal => quoted(&marks.exact(text)?),
             Shape::Float => marks.float(text)?,
             Shape::Time => quoted(&self.time(text)?.to_string()),
+            Shape::List(_) if text.starts_with('{') => {
+                return Err("which is not a JSON array; in PostgreSQL, convert it with to_json".to_owned());
+            }
             _ => json::compact(text.as_bytes()).map_err(|_| {
                 format!("but a cell of type {} must be JSON", self.target.description.type_name(ty))
             })?,

@@ -78,8 +78,8 @@ fn normalized(name: &str) -> String {
     name.chars().filter(|character| character.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
-pub(crate) fn is_skipped(name: &str, options: &Options) -> bool {
-    options.skipped.iter().any(|skipped| matches!(find(&[name], skipped), Ok(Some(_))))
+pub(crate) fn is_named(name: &str, wanted: &str) -> bool {
+    matches!(find(&[name], wanted), Ok(Some(_)))
 }
 
 /// Returns the index of `wanted` in `names`, preferring the exact spelling. Fails if it occurs twice.
@@ -168,7 +168,7 @@ impl Columns {
             {
                 Err(Problem::new(printable(names[*index]), "occurs more than once, in different spellings"))
             }
-            (Some(index), _) => Err(unknown_field(printable(names[*index]))),
+            (Some(index), _) => Err(unknown_field(printable(names[*index]), false)),
             (None, Some(field)) => Err(Problem::new(printable(field), "is missing")),
             (None, None) => Ok(Self { routing_key, key, expires_ms, value }),
         }

@@ -49,8 +49,11 @@ pub fn read(
             if let Some(encoding) = encoding.filter(|_| parts.contains(char::REPLACEMENT_CHARACTER)) {
                 return Err(Problem::new("", format!("is not {}; check --encoding", encoding.name())));
             }
-            let checked = target.check(&parts, options)?;
-            repeats.as_mut().map_or(Ok(()), |repeats| repeats.check(line, &checked))?;
+            let checked = target.check(&parts, options).and_then(|checked| {
+                repeats.as_mut().map_or(Ok(()), |repeats| repeats.check(line, &checked))?;
+                Ok(checked)
+            });
+            let checked = checked.map_err(|problem| problem.in_columns(options))?;
             let encoded = target.encode(&parts, &checked);
             Ok(Row { line, routing_key: checked.routing_key, encoded })
         });

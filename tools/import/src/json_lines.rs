@@ -2,7 +2,7 @@
 
 use crate::{
     InputError, Options, Problem, RECORD_BYTES_MAX, Target,
-    columns::{Columns, Parts, is_skipped},
+    columns::{Columns, Parts, is_named},
     input::{Sink, utf8},
 };
 use quorate_schema::naming::quoted;
@@ -23,7 +23,7 @@ pub(crate) fn read(
         let remedy = "omit --decimal-mark, --time-zone and --time-format, which apply to CSV";
         return Err(InputError::new("it is JSON", remedy));
     }
-    let mut lines = Lines { target, options, last: None };
+    let mut lines = Lines { target, options, last: None, unmatched: unmatched_skips(target, options) };
     let (mut bytes, mut is_first) = (Vec::new(), true);
     for number in 1.. {
         bytes.clear();
@@ -47,10 +47,21 @@ pub(crate) fn read(
         let parts =
             utf8(line).map_err(|message| Problem::new("", message)).and_then(|line| lines.parts(line));
         if sink(number, parts).is_break() {
-            break;
+            return Ok(());
         }
     }
-    Ok(())
+    lines.unmatched.first().filter(|_| !is_first).map_or(Ok(()), |name| {
+        let cause = format!("neither the table nor any line has the field {} of --skip", quoted(name));
+        Err(InputError::new(cause, "correct --skip; if the rows above were stored, also pass --replace"))
+    })
+}
+
+/// Returns the names in `--skip` that are not fields of the table, and are therefore mistakes unless a line has them.
+fn unmatched_skips<'a>(target: &Target, options: &'a Options) -> Vec<&'a str> {
+    let fields = target.description.record(&target.table.row).map_or_default(|record| &record.fields[..]);
+    let mut skipped = Vec::from_iter(options.skipped.iter().map(String::as_str));
+    skipped.retain(|name| !fields.iter().any(|field| is_named(&field.name, name)));
+    skipped
 }
 
 fn check_first_line(line: &[u8]) -> Result<(), InputError> {
@@ -69,6 +80,8 @@ struct Lines<'a> {
     options: &'a Options,
     /// The names of the last line's members, which most lines repeat.
     last: Option<(Vec<String>, Columns)>,
+    /// The names in `--skip` that nothing has matched so far.
+    unmatched: Vec<&'a str>,
 }
 
 impl Lines<'_> {
@@ -78,6 +91,7 @@ impl Lines<'_> {
                 Ok(_) => Problem::new("", "is not a JSON object"),
                 Err(error) => Problem::new("", format!("is not valid JSON at column {}", error.column())),
             })?;
+        self.unmatched.retain(|skipped| !names.iter().any(|name| is_named(name, skipped)));
         let (_, columns) = match self.last.take() {
             Some(last) if last.0 == names => self.last.insert(last),
             _ => {
@@ -90,7 +104,9 @@ impl Lines<'_> {
             && !self.options.skipped.is_empty()
             && let Some((names, values)) = members(&parts.value)
         {
-            let kept = names.iter().zip(values).filter(|(name, _)| !is_skipped(name, self.options));
+            self.unmatched.retain(|skipped| !names.iter().any(|name| is_named(name, skipped)));
+            let is_skipped = |name| self.options.skipped.iter().any(|skipped| is_named(name, skipped));
+            let kept = names.iter().zip(values).filter(|(name, _)| !is_skipped(name));
             let kept: Vec<_> = kept.map(|(name, json)| format!("{}:{json}", quoted(name))).collect();
             parts.value = format!("{{{}}}", kept.join(","));
         }

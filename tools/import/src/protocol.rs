@@ -5,8 +5,8 @@
 use crate::{
     Options, Problem, Row, Target,
     columns::Parts,
-    repeats::field_names,
-    target::{Checked, Kind, field_name},
+    repeats::indexed_path,
+    target::{Checked, Kind},
 };
 use quorate_schema::naming::{printable, quoted};
 use serde_json::Value;
@@ -92,7 +92,7 @@ impl Target {
         let index = self.table.indexes.iter().find(|index| rejection["data"]["index"] == index.name);
         let message = message.strip_prefix(path).and_then(|rest| rest.strip_prefix(": ")).unwrap_or(message);
         Some(Verdict::Refused(Problem::new(
-            index.map_or_else(|| field_name(path), field_names),
+            index.map_or_else(|| path.to_owned(), indexed_path),
             printable(message),
         )))
     }

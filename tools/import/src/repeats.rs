@@ -48,7 +48,7 @@ impl<'a> Repeats<'a> {
                         Problem::new("key", format!("line {earlier} has the same key, and another value"))
                     }
                     Some(index) => Problem::new(
-                        field_names(index),
+                        indexed_path(index),
                         format!("line {earlier} has the same values in the unique index {}", index.name),
                     ),
                 });
@@ -78,9 +78,10 @@ impl<'a> Repeats<'a> {
     }
 }
 
-pub(crate) fn field_names(index: &Index) -> String {
+/// Returns a path such as `value.show, seat`.
+pub(crate) fn indexed_path(index: &Index) -> String {
     let names: Vec<_> = index.fields.iter().map(|field| field.name.as_str()).collect();
-    quorate_schema::naming::printable(&names.join(", "))
+    format!("value.{}", names.join(", "))
 }
 
 /// Gives a 64-bit integer the same text as a number and as a string.

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 /// The limit of a typed plugin's routing key, and of a key of `kv`.
 const ROUTING_KEY_BYTES_MAX: usize = 1024;
+const KV_VALUE_BYTES_MAX: usize = 1 << 20;
 /// A request nests at most 64 levels, and the command takes four of them.
 const LEVELS_MAX: usize = 60;
 /// A lower deadline is probably in seconds, or stands for none. The key would expire at once.
@@ -81,12 +82,13 @@ impl Target {
         Ok(())
     }
 
+    /// A problem names a part of the row, such as `key` or `value.total`.
     pub(crate) fn check(&self, parts: &Parts, options: &Options) -> Result<Checked, Problem> {
         let (key, value) = (parse("key", &parts.key)?, parse("value", &parts.value)?);
         let mut words = Vec::new();
         let routing_key = if self.is_kv() {
             words.push(if self.kind == Kind::Pairs {
-                bytes("value", &value)?
+                kv_value(&value)?
             } else {
                 self.fit("value", &self.table.row, &value)?;
                 value.as_str().map_or_else(|| value.to_string(), str::to_owned).into()
@@ -159,24 +161,45 @@ impl Target {
     }
 
     fn fit(&self, part: &str, ty: &Type, value: &Value) -> Result<(), Problem> {
-        let field = |path: &str| field_name(&format!("{part}{path}"));
+        let field = |path: &str| format!("{part}{path}");
         match Fit::new(&self.description, STEPS_MAX).check(ty, value) {
             Ok(None) => Ok(()),
-            Ok(Some(path)) => Err(unknown_field(field(&path))),
+            Ok(Some(path)) => Err(unknown_field(field(&path), path.matches(['.', '[']).count() > 1)),
             Err(misfit) => Err(Problem::new(field(&misfit.path), misfit.message)),
         }
     }
 }
 
-/// Shortens a path such as `value.total`, because the input need not have a column `value`.
-pub(crate) fn field_name(path: &str) -> String {
-    printable(path.strip_prefix("value.").unwrap_or(path))
+impl Problem {
+    /// Replaces a path in the row's parts, such as `key[1]` or `value.total`, with the name of its column.
+    pub(crate) fn in_columns(self, options: &Options) -> Self {
+        let keys = &options.key_columns;
+        let tuple_part =
+            |path: &str| keys.get(path.strip_prefix('[')?.strip_suffix(']')?.parse::<usize>().ok()?);
+        let column = match self.field.strip_prefix("key").filter(|_| !keys.is_empty()) {
+            Some(path) if keys.len() > 1 => tuple_part(path).cloned().or_else(|| Some(keys.join(", "))),
+            Some(path) => Some(format!("{}{path}", keys[0])),
+            None => options.routing_column.clone().filter(|_| self.field == "routing_key"),
+        };
+        let field = column.as_deref().or(self.field.strip_prefix("value.")).unwrap_or(&self.field);
+        Self::new(printable(field), self.message)
+    }
 }
 
-pub(crate) fn unknown_field(field: String) -> Problem {
-    let remedy =
-        if field.contains(['.', '[']) { "remove it" } else { "rename it, or leave it out with --skip" };
+pub(crate) fn unknown_field(field: String, is_nested: bool) -> Problem {
+    let remedy = if is_nested { "remove it" } else { "rename it, or leave it out with --skip" };
     Problem::new(field, format!("is not a field of the table; {remedy}"))
+}
+
+fn kv_value(value: &Value) -> Result<Vec<u8>, Problem> {
+    let value = bytes("value", value)?;
+    if value.len() > KV_VALUE_BYTES_MAX {
+        return Err(Problem::new(
+            "value",
+            format!("has more than {KV_VALUE_BYTES_MAX} bytes, the limit of kv"),
+        ));
+    }
+    Ok(value)
 }
 
 fn parse(field: &str, json: &str) -> Result<Value, Problem> {

@@ -247,3 +247,10 @@ fn dry_run_finds_conflicts_between_lines() {
     let replacing = rows(&Options { replace: true, ..dry_run }, input.replace("1,x,b,1,1,d", "1,x,b,1,1,c"));
     assert_start(&replacing, &["[", "[", "[", "[", duplicate, "["]);
 }
+
+#[test]
+fn array_of_postgresql_names_its_conversion() {
+    let target = table(&json!({"type": "integer"}), &json!({"type": "array"}), &json!({}), false);
+    let rows = try_rows(&target, &Options::default(), "key,value\n1,{}\n2,\"{a,b}\"").unwrap();
+    assert!(rows.len() == 2 && rows.iter().all(|row| row.ends_with("with to_json")), "{rows:?}");
+}

@@ -123,3 +123,35 @@ fn routing_key_that_no_method_accepts_is_refused() {
         &[r#"["oslo",1,2]"#, r#"line 2, routing_key: is "berlin", but its maxLength is 4"#],
     );
 }
+
+#[test]
+fn skipped_name_must_match_a_field_or_a_member_of_some_line() {
+    let skipping = |name: &str| Options { skipped: vec![name.into()], ..Options::default() };
+    let input = [exported(1), exported(2).replace("tags", "labels")].join("\n");
+    assert_start(&rows(&skipping("Labels"), &input), &["[", "["]);
+    assert_start(&rows(&skipping("weight"), exported(1)), &["["]);
+    assert_refused(&skipping("tgas"), &input, r#"has the field "tgas" of --skip"#);
+}
+
+#[test]
+fn bad_key_is_named_by_its_column() {
+    let line =
+        |id, city: &str| json!({"id": id, "city": city, "customerName": "", "total": "1", "paid": true});
+    let input = format!("{}\n{}", line(json!("x"), "bonn"), line(json!(1), ""));
+    assert_start(&rows(&flat(), input), &[r#"line 1, id: is "x""#, "line 2, city: is empty"]);
+
+    let key = json!({"type": "array", "prefixItems": [{"type": "string"}, {"type": "integer"}], "minItems": 2, "maxItems": 2});
+    let row = json!({"type": "object", "properties": {"keyword": {"type": "integer"}}});
+    let options = Options { key_columns: vec!["show".into(), "seat".into()], ..Options::default() };
+    let input =
+        format!("{}\n{}", json!({"show": "a", "seat": "b"}), json!({"show": "a", "seat": 1, "keyword": "c"}));
+    let rows = try_rows(&table(&key, &row, &json!({}), false), &options, input).unwrap();
+    assert_start(&rows, &[r#"line 1, seat: is "b""#, r#"line 2, keyword: is "c""#]);
+}
+
+#[test]
+fn value_that_kv_cannot_store_names_its_limit() {
+    let line = json!({"key": "a", "value": "x".repeat((1 << 20) + 1)}).to_string();
+    let rows = try_rows(&Target::kv("pairs").unwrap(), &Options::default(), line).unwrap();
+    assert_start(&rows, &["line 1, value: has more than 1048576 bytes"]);
+}
