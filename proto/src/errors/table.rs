@@ -292,8 +292,8 @@ errors! {
     /// The plugin did not run a command of `quorate table import`.
     IMPORT_REFUSED {
         cause: "the plugin is older than release 0.5.0, could not confirm that the caller has the publish role, \
-            trapped on a row, or changed its version during the import",
-        remedy: "use a token with the publish role, and upgrade the group to the current `kv`, or to a plugin that is \
+            trapped on a row, or is being upgraded",
+        remedy: "wait until all ranges run one version, use a token with the publish role, and upgrade the group to the current `kv`, or to a plugin that is \
             built with the current SDK; in Rust and Go, the plugin also needs `operators`",
     }
     /// An internal error occurred.

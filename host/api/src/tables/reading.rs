@@ -62,6 +62,7 @@ impl<'a> Target<'a> {
                 break (reader, description);
             }
         };
+        let range = reader.range;
         let decode = move |reader: &StoreReader| -> Result<Result<T, BrowseError>, ParseError> {
             let layout = match description {
                 Some(json) => Layout::Typed(Box::new(Description::parse(&json)?)),
@@ -72,6 +73,7 @@ impl<'a> Target<'a> {
         match backups.read_store(reader, decode).await? {
             Ok(Ok(result)) => Ok(result),
             Ok(Err(BrowseError::NotFound(missing))) => {
+                let missing = missing + &self.version_note(range);
                 Err(ApiError::TableNotFound { name: self.name.clone(), missing })
             }
             Ok(Err(BrowseError::Invalid { field, detail })) => Err(validate::invalid(field, detail)),
@@ -111,6 +113,17 @@ impl<'a> Target<'a> {
             }
             outcome => Ok(outcome),
         }
+    }
+
+    /// Explains why `range` lacks a table that the group may list, if other ranges run another version.
+    fn version_note(&self, range: GroupId) -> String {
+        let catalog = self.api.node.tenants.local_state();
+        let ranges = catalog.sharded_named(&self.name).into_iter().flat_map(|sharded| &sharded.ranges);
+        let mut others = ranges.filter_map(|other| catalog.group(other.group));
+        let own = catalog.group(range).filter(|own| others.any(|other| other.plugin != own.plugin));
+        own.map_or_default(|own| {
+            format!(" in {}, because its ranges run different versions; finish the upgrade first", own.name)
+        })
     }
 
     fn no_tables(&self, detail: &str) -> ApiError {

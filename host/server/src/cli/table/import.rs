@@ -19,6 +19,7 @@ use quorate_proto::{errors, reason, v1::DescribeGroupResponse};
 use quorate_schema::naming::printable;
 use serde::Serialize;
 use std::{
+    collections::BTreeSet,
     io::Read,
     mem,
     ops::ControlFlow,
@@ -194,9 +195,20 @@ async fn find_target(
     table: &str,
 ) -> Result<(GroupVersion, Arc<Target>, Limits), Failure> {
     let described = client.describe_group(group).await?;
-    let (version, record) = (GroupVersion::of(&described), described.group.unwrap_or_default());
-    if record.sharding.is_some() {
-        require_one_version(client, group).await?;
+    let version = GroupVersion::read(client, group, &described).await?;
+    let record = described.group.unwrap_or_default();
+    // Rows are checked against one description, and another version would ignore the fields that it lacks.
+    let is_upgrading =
+        described.upgrades.iter().any(|next| next.settings.is_none() && next.outcome.is_none());
+    if is_upgrading || version.range_plugins.len() > 1 {
+        let message = if is_upgrading {
+            format!("{group} is being upgraded")
+        } else {
+            format!("the ranges of {group} run different versions")
+        };
+        return Err(Failure::new(reason::IMPORT_REFUSED, message)
+            .cause("an import checks its rows against one version")
+            .remedy("wait for the upgrade to end, or upgrade the whole group to one version"));
     }
     // This checks the role, and fails unless the plugin is typed or is `kv`.
     client.list_tables(group).await?;
@@ -220,17 +232,6 @@ async fn find_target(
     Ok((version, target.into(), limits))
 }
 
-/// Rows are checked against one description, and another version would ignore the fields that it lacks.
-async fn require_one_version(client: &Client, group: &str) -> Result<(), Failure> {
-    let ranges = client.list_ranges(group, false).await?.ranges;
-    let Some([one, other]) = ranges.array_windows().find(|[one, other]| one.plugin != other.plugin) else {
-        return Ok(());
-    };
-    Err(Failure::new(reason::IMPORT_REFUSED, format!("the ranges of {group} run different versions"))
-        .cause(format!("{} runs {}, and {} runs {}", one.name, one.plugin, other.name, other.plugin))
-        .remedy("upgrade the whole group to one version, or wait for its upgrade to end"))
-}
-
 /// Each request of [`find_target`] would name another role, and none the one that allows them all.
 fn with_role(failure: Failure) -> Failure {
     if failure.reason != reason::PERMISSION_DENIED {
@@ -242,36 +243,49 @@ fn with_role(failure: Failure) -> Failure {
 /// What must stay the same during an import, whose commands follow the group's name.
 struct GroupVersion {
     id: u64,
-    /// The number of the latest upgrade that is running or has succeeded, and whether it has ended.
-    upgrade: Option<(u64, bool)>,
+    /// The number of the latest upgrade that is running or has succeeded.
+    upgrade: Option<u64>,
+    /// The versions that the ranges of a sharded group run. A single range can be upgraded too.
+    range_plugins: BTreeSet<String>,
 }
 
 impl GroupVersion {
-    fn of(described: &DescribeGroupResponse) -> Self {
+    async fn read(client: &Client, group: &str, described: &DescribeGroupResponse) -> Result<Self, Failure> {
+        let is_sharded = described.group.as_ref().is_some_and(|group| group.sharding.is_some());
+        let ranges = if is_sharded { client.list_ranges(group, false).await?.ranges } else { Vec::new() };
         let upgrades = described.upgrades.iter().filter(|upgrade| {
             upgrade.settings.is_none()
                 && upgrade.outcome.as_ref().is_none_or(|outcome| outcome.failure.is_empty())
         });
-        Self {
+        Ok(Self {
             id: described.group.as_ref().map_or(0, |group| group.id),
-            upgrade: upgrades.map(|upgrade| (upgrade.number, upgrade.outcome.is_some())).max(),
-        }
+            upgrade: upgrades.map(|upgrade| upgrade.number).max(),
+            range_plugins: ranges.into_iter().map(|range| range.plugin).collect(),
+        })
+    }
+
+    /// A group that is sharded during the import keeps its version.
+    fn has_other_plugin_than(&self, before: &Self) -> bool {
+        let was_sharded = !before.range_plugins.is_empty();
+        self.upgrade != before.upgrade
+            || self.range_plugins.len() > 1
+            || (was_sharded && self.range_plugins != before.range_plugins)
     }
 }
 
 /// Fails if the rows that were sent may be gone, or may have reached a version with other fields.
 async fn check_unchanged(client: &Client, group: &str, before: &GroupVersion) -> Result<(), Failure> {
     let described = client.describe_group(group).await.map_err(Failure::from).map_err(with_repeat)?;
-    let now = GroupVersion::of(&described);
+    let now = GroupVersion::read(client, group, &described).await.map_err(with_repeat)?;
     if now.id != before.id {
         return Err(Failure::new(reason::GROUP_NOT_FOUND, format!("{group} was replaced during the import"))
             .cause("the group was restored or created again, so it has only some of the rows that are counted above")
             .remedy(REPEAT));
     }
-    if now.upgrade != before.upgrade {
-        return Err(Failure::new(reason::IMPORT_REFUSED, format!("{group} changed its version during the import"))
+    if now.has_other_plugin_than(before) {
+        return Err(Failure::new(reason::IMPORT_REFUSED, format!("{group} was upgraded during the import"))
             .cause("the rows were checked against the earlier version, and the new one ignores the fields that it lacks")
-            .remedy("once the upgrade has ended, run the import again with --replace"));
+            .remedy("once all ranges run one version, run the import again; --replace repairs the rows that it then reports"));
     }
     Ok(())
 }

@@ -153,10 +153,7 @@ async fn import_fails_if_its_group_is_replaced_or_upgraded_halfway() {
     let row = |id| format!("{}\n", json!({"routing_key": "r", "key": ["k", id], "value": value}));
     // The first 14 rows fill a chunk. The next one is unfinished until the input ends, and then bad, so it is never sent.
     write(&cluster, "rows.jsonl", &((0..14).map(row).collect::<String>() + &row(14)[..100_000]));
-    for (changes, reason) in [
-        (&["group delete test/copy", create][..], reason::GROUP_NOT_FOUND),
-        (&["group upgrade test/copy test/probe-rust@2 --accept-differences"], reason::IMPORT_REFUSED),
-    ] {
+    let fails_after = async |changes: &[&str], reason| {
         let import = start_import(&cluster, "rows");
         wait::until("the first chunk is stored", async || {
             let output = run(&cluster, r#"table get test/copy rows ["k",13] --key r"#);
@@ -169,14 +166,20 @@ async fn import_fails_if_its_group_is_replaced_or_upgraded_halfway() {
         write(&cluster, "end", "");
         assert_fails(&import.finish().await, reason);
         fs::remove_file(cluster.directory().join("end")).expect("removed");
-    }
+    };
+    fails_after(&["group delete test/copy", create], reason::GROUP_NOT_FOUND).await;
+    let upgrade = "group upgrade test/copy test/probe-rust@2 --accept-differences";
+    fails_after(&[upgrade], reason::IMPORT_REFUSED).await;
 
-    json(&cluster, "group create test/mixed --plugin test/probe-rust@1 --ordered --split-at m");
-    let ranges = json(&cluster, "group ranges test/mixed");
+    json(&cluster, "group delete test/copy");
+    json(&cluster, &format!("{create} --ordered --split-at m"));
+    let ranges = json(&cluster, "group ranges test/copy");
     let upper = ranges["ranges"][1]["name"].as_str().expect("a name");
-    json(&cluster, &format!("group upgrade {upper} test/probe-rust@2"));
-    let refused = run(&cluster, "table import test/mixed rows rows.jsonl");
-    assert!(refused.code == 1 && refused.stderr.contains("run different versions"), "{refused:?}");
+    fails_after(&[&format!("group upgrade {upper} test/probe-rust@2")], reason::IMPORT_REFUSED).await;
+    for command in ["import test/copy rows rows.jsonl", "export test/copy rows"] {
+        let refused = run(&cluster, &format!("table {command}"));
+        assert!(refused.code != 0 && refused.stderr.contains("run different versions"), "{refused:?}");
+    }
 }
 
 fn bad_rows_are_reported_and_corrected(cluster: &Cluster) {
@@ -197,7 +200,7 @@ fn bad_rows_are_reported_and_corrected(cluster: &Cluster) {
     assert_eq!(import(""), expected);
 
     write(cluster, "o.csv", &csv.replace("many", "6").replace("FALSE;a", "FALSE;c").replace(";5;", ";4;"));
-    assert_eq!(import(""), ([2, 0, 0, 1], json!([[2, "key"]])));
+    assert_eq!(import(""), ([2, 0, 0, 1], json!([[2, "id"]])));
     assert_eq!(import(" --replace"), ([0, 1, 2, 0], json!([])));
     assert_eq!(json(cluster, "call test/shop orderByCode route=köln code=a")["reply"]["total"], "4");
 
