@@ -3,7 +3,7 @@
 use crate::{ApiError, verification::description};
 use bytes::Bytes;
 use quorate_proto::v1;
-use quorate_replica::ports::{HostFault, KeyRange, ScanRange};
+use quorate_replica::ports::{HostFault, KeyRange, SCAN_BYTES_MAX, ScanRange};
 use quorate_runtime::{Deadline, MigratedStore, RequestError, Versions, spawn_blocking};
 use quorate_schema::{
     DESCRIBE_QUERY, Description,
@@ -44,7 +44,7 @@ fn descriptions_at_risk(
     [current, candidate]: [Option<Bytes>; 2],
 ) -> Result<Option<[Description; 2]>, String> {
     let Some(old) = description("current", current)? else { return Ok(None) };
-    let new = description("new", candidate)?.filter(|new| RowCheck::new(&old, new).is_some());
+    let new = description("new", candidate)?.filter(|new| RowCheck::is_needed(&old, new));
     Ok(new.map(|new| [old, new]))
 }
 
@@ -53,7 +53,7 @@ fn read(
     new: &Description,
     migrated: &MigratedStore<'_>,
 ) -> Result<v1::CheckRowsResponse, HostFault> {
-    let Some(mut check) = RowCheck::new(old, new) else { return Ok(v1::CheckRowsResponse::default()) };
+    let mut check = RowCheck::new(old, new);
     check.set_bounds(&migrated.bounds.start, migrated.bounds.end.as_deref());
     let scan_migrated = |range: &ScanRange| {
         migrated.store.continue_scan(range).map_err(|error| HostFault::from_message(error.to_string()))
@@ -62,7 +62,9 @@ fn read(
     if is_complete && check.begin_stored_rows() {
         is_complete = visit_all(&mut check, migrated, |range| migrated.original.scan(range))?;
     }
-    let (rows, problems) = check.finish();
+    let (rows, mut problems) = check.finish();
+    // A loss is inferred from all rows of a table, so a part of them proves nothing.
+    problems.retain(|problem| is_complete || problem.kind != RowProblemKind::ErasedField);
     let problems = problems.into_iter().take(PROBLEMS_MAX).map(to_wire).collect();
     Ok(v1::CheckRowsResponse { rows, problems, stopped: !is_complete, ..Default::default() })
 }
@@ -76,7 +78,12 @@ fn visit_all(
     let all = RowCheck::keys();
     let mut keys = KeyRange { start: all.start.into(), end: Some(all.end.into()) };
     loop {
-        let pairs = scan(&ScanRange { keys: keys.clone(), limit: BATCH_PAIRS, ..ScanRange::everything() })?;
+        let pairs = scan(&ScanRange {
+            keys: keys.clone(),
+            limit: BATCH_PAIRS,
+            bytes_max: SCAN_BYTES_MAX,
+            reverse: false,
+        })?;
         let Some((last, _)) = pairs.last() else { return Ok(true) };
         if !(migrated.should_continue)() {
             return Ok(false);

@@ -6,15 +6,17 @@
 
 use crate::{Description, Field, Shape, Table, Type, fit::field_path};
 use serde_json::Value;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// The number of a row's parts that are watched, outermost first. It also ends the search in recursive types.
-const PARTS_MAX: usize = 2_000;
-/// The depth to which they are watched.
+/// The depth to which a row's parts are watched.
 const DEPTH_MAX: usize = 8;
 
-/// The fields of one table that no migrated row has had so far.
-pub(super) struct ErasedFields<'a>(Vec<Erased<'a>>);
+/// The optional fields of one table.
+pub(super) struct ErasedFields<'a> {
+    /// Those that no migrated row has had so far.
+    unseen: Vec<Erased<'a>>,
+    kept: BTreeSet<Vec<Step<'a>>>,
+}
 
 pub(super) struct Erased<'a> {
     steps: Vec<Step<'a>>,
@@ -41,9 +43,14 @@ struct Part<'a> {
 }
 
 impl<'a> ErasedFields<'a> {
-    pub(super) fn new(old: (&'a Description, &'a Table), new: (&'a Description, &'a Table)) -> Self {
+    /// Watches up to `parts_left` of a row's parts, outermost first. That also ends the search in recursive types.
+    pub(super) fn new(
+        old: (&'a Description, &'a Table),
+        new: (&'a Description, &'a Table),
+        mut parts_left: usize,
+    ) -> Self {
         let mut pending = VecDeque::from([(Vec::new(), vec![&old.1.row], vec![&new.1.row])]);
-        let (mut fields, mut parts_left) = (Vec::new(), PARTS_MAX);
+        let mut fields = Vec::new();
         while let Some((steps, old_types, new_types)) = pending.pop_front().filter(|_| parts_left > 0) {
             let mut old_parts = parts(old.0, old_types, &mut parts_left);
             for (step, part) in parts(new.0, new_types, &mut parts_left) {
@@ -60,20 +67,30 @@ impl<'a> ErasedFields<'a> {
                 }
             }
         }
-        Self(fields)
+        Self { unseen: fields, kept: BTreeSet::new() }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    pub(super) fn are_all_kept(&self) -> bool {
+        self.unseen.is_empty()
     }
 
-    pub(super) fn visit_migrated(&mut self, row: &Value) {
-        self.0.retain(|erased| !has_value(row, &erased.steps, erased.default));
+    pub(super) fn keeps(&self, field: &Erased<'a>) -> bool {
+        self.kept.contains(&field.steps)
+    }
+
+    /// A field counts as kept if `steps_left` does not suffice to find out.
+    pub(super) fn visit_migrated(&mut self, row: &Value, steps_left: &mut usize) {
+        let is_kept =
+            |field: &mut Erased<'_>| has_value(row, &field.steps, field.default, steps_left) != Some(false);
+        self.kept.extend(self.unseen.extract_if(.., is_kept).map(|field| field.steps));
     }
 
     /// Visits a row as it is before the migration, after all migrated rows. `name` names it.
-    pub(super) fn visit_stored(&mut self, row: &Value, name: impl Fn() -> String) {
-        for erased in self.0.iter_mut().filter(|erased| has_value(row, &erased.steps, erased.default)) {
+    pub(super) fn visit_stored(&mut self, row: &Value, name: impl Fn() -> String, steps_left: &mut usize) {
+        let fields = self.unseen.iter_mut();
+        for erased in
+            fields.filter(|field| has_value(row, &field.steps, field.default, steps_left) == Some(true))
+        {
             if erased.rows == 0 {
                 erased.first_row = name();
             }
@@ -82,9 +99,9 @@ impl<'a> ErasedFields<'a> {
     }
 
     /// Returns the fields that had values, outermost first, except the parts of such a field.
-    pub(super) fn finish(self) -> Vec<Erased<'a>> {
-        let mut found: Vec<Erased<'a>> = Vec::new();
-        for erased in self.0.into_iter().filter(|erased| erased.rows > 0) {
+    pub(super) fn erased(&self) -> Vec<&Erased<'a>> {
+        let mut found: Vec<&Erased<'a>> = Vec::new();
+        for erased in self.unseen.iter().filter(|erased| erased.rows > 0) {
             if !found.iter().any(|outer| erased.steps.starts_with(&outer.steps)) {
                 found.push(erased);
             }
@@ -112,6 +129,7 @@ fn parts<'a>(
 ) -> BTreeMap<Step<'a>, Part<'a>> {
     let mut parts = BTreeMap::<_, Part<'_>>::new();
     while let Some(ty) = types.pop().filter(|_| *parts_left > 0) {
+        let room = *parts_left;
         let mut add = |step, ty, optional: Option<&'a Field>| {
             let part = parts.entry(step).or_default();
             part.types.push(ty);
@@ -122,9 +140,9 @@ fn parts<'a>(
             Shape::Nullable(inner) => types.push(inner),
             Shape::Union(members) => types.extend(members),
             Shape::List(item) | Shape::Map(item) => add(Step::Items, &**item, None),
-            Shape::Tuple(items) => items.iter().for_each(|item| add(Step::Items, item, None)),
+            Shape::Tuple(items) => items.iter().take(room).for_each(|item| add(Step::Items, item, None)),
             Shape::Record(id) => {
-                for field in &description[*id].fields {
+                for field in description[*id].fields.iter().take(room) {
                     let is_optional = field.optional || field.default.is_some();
                     add(Step::Field(&field.name), &field.ty, is_optional.then_some(field));
                 }
@@ -135,13 +153,27 @@ fn parts<'a>(
     parts
 }
 
-fn has_value(value: &Value, steps: &[Step<'_>], default: Option<&Value>) -> bool {
-    let Some((step, rest)) = steps.split_first() else { return !value.is_null() && Some(value) != default };
-    let has = |part| has_value(part, rest, default);
+/// Returns `None` if `steps_left` runs out.
+fn has_value(
+    value: &Value,
+    steps: &[Step<'_>],
+    default: Option<&Value>,
+    steps_left: &mut usize,
+) -> Option<bool> {
+    *steps_left = steps_left.checked_sub(1)?;
+    let Some((step, rest)) = steps.split_first() else {
+        return Some(!value.is_null() && Some(value) != default);
+    };
+    let mut any = |parts: &mut dyn Iterator<Item = &Value>| {
+        parts
+            .map(|part| has_value(part, rest, default, steps_left))
+            .find(|has| *has != Some(false))
+            .unwrap_or(Some(false))
+    };
     match (step, value) {
-        (Step::Field(name), _) => value.get(name).is_some_and(has),
-        (Step::Items, Value::Array(items)) => items.iter().any(has),
-        (Step::Items, Value::Object(entries)) => entries.values().any(has),
-        (Step::Items, _) => false,
+        (Step::Field(name), _) => any(&mut value.get(name).into_iter()),
+        (Step::Items, Value::Array(items)) => any(&mut items.iter()),
+        (Step::Items, Value::Object(entries)) => any(&mut entries.values()),
+        (Step::Items, _) => Some(false),
     }
 }

@@ -1,8 +1,8 @@
 //! Finds the data that a migration destroys although the new version has a place for it.
 //!
 //! Each table of the old version is compared with its successor, which is the table of the same name. If there is none, it
-//! is any added table with as many rows, because the migration has probably renamed it. The migrated rows are read first.
-//! The stored ones are read only if the successor is empty, or has [a field without values](super::erased_fields).
+//! is any added table with as many rows, because the migration has probably renamed it. A field is lost only if
+//! none of several successors keeps it. The migrated rows are read first. The stored ones are read only if the successor is empty, or has [a field without values](super::erased_fields).
 
 use super::{
     erased_fields::ErasedFields,
@@ -10,16 +10,23 @@ use super::{
 };
 use crate::{Description, Table};
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// The number of pairs of a removed and an added table that are compared.
 const RENAMES_MAX: usize = 64;
+/// The number of parts of a row that are compared in one table, and in all of them together.
+const TABLE_PARTS_MAX: usize = 2_000;
+const ALL_PARTS_MAX: usize = 500_000;
 /// The number of further erased fields that a problem names.
 const LISTED_FIELDS_MAX: usize = 20;
+
+/// Comparisons, by the name of the table that is being read.
+pub(super) type Successions<'a> = BTreeMap<&'a [u8], Vec<Succession<'a>>>;
 
 /// The comparison of a table with a possible successor.
 pub(super) struct Succession<'a> {
     pub(super) old: &'a Table,
-    pub(super) new: &'a Table,
+    new: &'a Table,
     fields: ErasedFields<'a>,
     migrated_rows: u64,
     stored_rows: u64,
@@ -27,65 +34,80 @@ pub(super) struct Succession<'a> {
 }
 
 impl<'a> Succession<'a> {
-    pub(super) fn all(old: &'a Description, new: &'a Description) -> Vec<Self> {
-        let find = |version: &'a Description, table: &Table| {
-            version.tables.iter().find(|other| other.name == table.name)
-        };
-        let kept = old.tables.iter().filter_map(|table| Some((table, find(new, table)?)));
-        let added: Vec<_> = new.tables.iter().filter(|table| find(old, table).is_none()).collect();
-        let removed = old.tables.iter().filter(|table| find(new, table).is_none());
-        let renamed = removed.flat_map(|from| added.iter().map(move |to| (from, *to)));
-        let succession = |(from, to)| Self {
-            old: from,
-            new: to,
-            fields: ErasedFields::new((old, from), (new, to)),
-            migrated_rows: 0,
-            stored_rows: 0,
-            first_stored_row: String::new(),
-        };
-        kept.chain(renamed.take(RENAMES_MAX)).map(succession).collect()
+    /// Lists them by the name of the new table.
+    pub(super) fn all(old: &'a Description, new: &'a Description) -> Successions<'a> {
+        let mut added: BTreeMap<_, _> = new.tables.iter().map(|table| (&table.name, table)).collect();
+        let (mut pairs, mut removed) = (Vec::new(), Vec::new());
+        for table in &old.tables {
+            match added.remove(&table.name) {
+                Some(kept) => pairs.push((table, kept)),
+                None => removed.push(table),
+            }
+        }
+        let renamed = removed.into_iter().flat_map(|from| added.values().map(move |to| (from, *to)));
+        pairs.extend(renamed.take(RENAMES_MAX));
+        let parts_max = TABLE_PARTS_MAX.min(ALL_PARTS_MAX / pairs.len().max(1));
+        let mut all = Successions::new();
+        for (from, to) in pairs {
+            all.entry(to.name.as_bytes()).or_default().push(Self {
+                old: from,
+                new: to,
+                fields: ErasedFields::new((old, from), (new, to), parts_max),
+                migrated_rows: 0,
+                stored_rows: 0,
+                first_stored_row: String::new(),
+            });
+        }
+        all
     }
 
-    pub(super) fn visit_migrated(&mut self, row: &Value) {
+    pub(super) fn visit_migrated(&mut self, row: &Value, steps_left: &mut usize) {
         self.migrated_rows += 1;
-        self.fields.visit_migrated(row);
+        self.fields.visit_migrated(row, steps_left);
     }
 
     /// Whether the migrated rows leave room for a loss.
     pub(super) fn needs_stored_rows(&self) -> bool {
-        if self.migrated_rows == 0 { self.old.name == self.new.name } else { !self.fields.is_empty() }
+        if self.migrated_rows == 0 { self.old.name == self.new.name } else { !self.fields.are_all_kept() }
     }
 
-    pub(super) fn visit_stored(&mut self, row: &Value, name: impl Fn() -> String) {
+    pub(super) fn visit_stored(&mut self, row: &Value, name: impl Fn() -> String, steps_left: &mut usize) {
         if self.stored_rows == 0 {
             self.first_stored_row = name();
         }
         self.stored_rows += 1;
-        self.fields.visit_stored(row, name);
+        self.fields.visit_stored(row, name, steps_left);
     }
 
-    pub(super) fn loss(self) -> Option<RowProblem> {
-        let (kind, table, is_kept) =
-            (RowProblemKind::ErasedField, self.old.name.clone(), self.old.name == self.new.name);
-        if self.stored_rows == 0 || (!is_kept && self.stored_rows != self.migrated_rows) {
-            return None;
-        }
+    /// Judges all comparisons of one old table.
+    pub(super) fn loss(candidates: &[Self]) -> Option<RowProblem> {
+        let is_successor =
+            |next: &&Self| next.old.name == next.new.name || next.stored_rows == next.migrated_rows;
+        let successors =
+            Vec::from_iter(candidates.iter().filter(|next| next.stored_rows > 0).filter(is_successor));
+        successors.iter().find_map(|next| next.loss_among(&successors))
+    }
+
+    fn loss_among(&self, successors: &[&Self]) -> Option<RowProblem> {
+        let (kind, table) = (RowProblemKind::ErasedField, self.old.name.clone());
         if self.migrated_rows == 0 {
-            let message = "is deleted by the migration, like all rows of the table in its range".to_owned();
-            let (rows, row) = (self.stored_rows, self.first_stored_row);
+            let message = "is gone from the table after the migration, like all rows of its range".to_owned();
+            let (rows, row) = (self.stored_rows, self.first_stored_row.clone());
             return Some(RowProblem { kind, table, rows, row, path: String::new(), message });
         }
-        let mut fields = self.fields.finish().into_iter();
+        let mut fields = self.fields.erased();
+        fields.retain(|field| !successors.iter().any(|other| other.fields.keeps(field)));
+        let mut fields = fields.into_iter();
         let (erased, count) = (fields.next()?, fields.len());
         let mut others: Vec<_> =
             fields.take(LISTED_FIELDS_MAX).map(|other| format!("row{}", other.path())).collect();
         others.extend((count > others.len()).then(|| format!("{} more", count - LISTED_FIELDS_MAX)));
-        let others = if count == 0 { String::new() } else { format!(", nor {}", others.join(", ")) };
+        let others = if count == 0 { String::new() } else { format!("; also erased: {}", others.join(", ")) };
         let message = format!(
-            "has a value, but no migrated row of {} in its range has one{others}; does the migration's old type lack it?",
+            "has a value that no migrated row of {} in its range keeps, so the migration's old type may lack it{others}",
             self.new.name
         );
         let path = format!("row{}", erased.path());
-        Some(RowProblem { kind, table, rows: erased.rows, row: erased.first_row, path, message })
+        Some(RowProblem { kind, table, rows: erased.rows, row: erased.first_row.clone(), path, message })
     }
 }

@@ -5,7 +5,7 @@
 
 use super::{
     keys::{KeyType, take_text, text},
-    losses::Succession,
+    losses::{Succession, Successions},
     row::bytes_json,
     typed::{AFTER, ROWS},
     walk::{ROUTES, split_route},
@@ -16,12 +16,12 @@ use crate::{
     fit::{Fit, field_path},
 };
 use serde_json::Value;
-use std::{collections::BTreeMap, ops::Range};
+use std::{collections::BTreeMap, mem, ops::Range};
 
 /// The work for a row is bounded by this much for each of its bytes, and as much again as for this many bytes.
 const STEPS_PER_BYTE: usize = 100;
 const KEY_CHARS_MAX: usize = 100;
-const FOREIGN_ROW: &str = "has the routing key of another range, to which no migration can move it; export it, and \
+const FOREIGN_ROW: &str = "has the routing key of another range, to which no upgrade can move it; export it, and \
     import it with the new key";
 
 /// What a new version would do with some stored rows.
@@ -59,7 +59,7 @@ pub struct RowCheck<'a> {
     /// The tables at risk by name, each with its new definition if there is one.
     tables: BTreeMap<&'a [u8], Option<&'a Table>>,
     /// Empty unless the rows are migrated.
-    successions: Vec<Succession<'a>>,
+    successions: Successions<'a>,
     /// Whether the second pass has begun, in which `tables` has the old definitions.
     reads_stored_rows: bool,
     lost_routes: Option<LostRoutes>,
@@ -98,40 +98,25 @@ impl LostRoutes {
 }
 
 impl<'a> RowCheck<'a> {
-    /// Returns `None` if no table is at risk.
+    /// Returns whether any table is at risk.
     #[must_use]
-    pub fn new(old: &'a Description, new: &'a Description) -> Option<Self> {
-        let (mut tables, mut successions) = (BTreeMap::new(), Vec::new());
-        let (mut steps_left, new_tables) = (crate::compare::STEPS_MAX, new.tables.iter());
-        let new_tables: BTreeMap<_, _> = new_tables.map(|table| (&table.name, table)).collect();
-        let lost_routes = LostRoutes::find(old, new);
-        for table in &old.tables {
-            let next = new_tables.get(&table.name).copied();
-            if next.is_none_or(|next| {
-                old.state_version != new.state_version
-                    || lost_routes.is_some()
-                    || rows_may_differ((old, table), (new, next), &mut steps_left)
-                    || defaulted_fields(new, next)
-                        .any(|field| !defaulted_fields(old, table).any(|old| old == field))
-            }) {
-                tables.insert(table.name.as_bytes(), next);
-            }
-        }
-        if old.state_version != new.state_version {
-            // The migration may fill a new table, or an earlier version may have left rows in it.
-            tables.extend(new.tables.iter().map(|table| (table.name.as_bytes(), Some(table))));
-            successions = Succession::all(old, new);
-        }
-        (!tables.is_empty()).then_some(Self {
+    pub fn is_needed(old: &Description, new: &Description) -> bool {
+        !tables_at_risk(old, new).is_empty()
+    }
+
+    #[must_use]
+    pub fn new(old: &'a Description, new: &'a Description) -> Self {
+        let migrates = old.state_version != new.state_version;
+        Self {
             new,
-            tables,
-            successions,
+            tables: tables_at_risk(old, new),
+            successions: if migrates { Succession::all(old, new) } else { Successions::new() },
             reads_stored_rows: false,
-            lost_routes,
+            lost_routes: LostRoutes::find(old, new),
             bounds: (&[], None),
             problems: BTreeMap::new(),
             rows: 0,
-        })
+        }
     }
 
     /// Makes the check report the rows that a migration has put under another range's routing keys.
@@ -156,18 +141,19 @@ impl<'a> RowCheck<'a> {
         let row_name = || row_name(table, routing_key, row_key);
         let row = table.and_then(|_| serde_json::from_slice(value).ok());
         let fields = row.as_ref().unwrap_or(&Value::Null);
+        let successions = self.successions.get_mut(&name[..]).into_iter().flatten();
+        let steps_max = STEPS_PER_BYTE * (STEPS_PER_BYTE + row_key.len() + value.len());
+        let mut steps_left = steps_max;
         if self.reads_stored_rows {
-            let successions = self.successions.iter_mut().filter(|next| next.old.name.as_bytes() == name);
-            return successions.for_each(|next| next.visit_stored(fields, row_name));
+            return successions.for_each(|next| next.visit_stored(fields, row_name, &mut steps_left));
         }
         self.rows += 1;
-        let successions = self.successions.iter_mut().filter(|next| next.new.name.as_bytes() == name);
-        successions.for_each(|next| next.visit_migrated(fields));
+        successions.for_each(|next| next.visit_migrated(fields, &mut steps_left));
         let is_foreign = *position < *self.bounds.0 || self.bounds.1.is_some_and(|end| *position >= *end);
         let lost_route = self.lost_routes.and_then(|lost| lost.message(routing_key));
         let problem = match lost_route.or(is_foreign.then_some(FOREIGN_ROW)) {
             Some(message) => Some((RowProblemKind::LeftBehind, String::new(), message.to_owned())),
-            None => self.examine(table, row_key, row.as_ref(), value.len()),
+            None => self.examine(table, row_key, row.as_ref(), steps_max),
         };
         if let Some((kind, path, message)) = problem {
             let problem = self.problems.entry((name, kind)).or_insert_with_key(|(name, _)| {
@@ -180,9 +166,13 @@ impl<'a> RowCheck<'a> {
 
     /// Ends the pass over the migrated store. Returns whether the store before the migration must be visited next.
     pub fn begin_stored_rows(&mut self) -> bool {
-        self.successions.retain(Succession::needs_stored_rows);
-        self.tables =
-            self.successions.iter().map(|next| (next.old.name.as_bytes(), Some(next.old))).collect();
+        self.tables.clear();
+        for next in mem::take(&mut self.successions).into_values().flatten() {
+            if next.needs_stored_rows() {
+                self.tables.insert(next.old.name.as_bytes(), Some(next.old));
+            }
+            self.successions.entry(next.old.name.as_bytes()).or_default().push(next);
+        }
         self.reads_stored_rows = true;
         !self.tables.is_empty()
     }
@@ -204,7 +194,7 @@ impl<'a> RowCheck<'a> {
     /// Returns the number of rows that were checked, and their problems by table.
     #[must_use]
     pub fn finish(mut self) -> (u64, Vec<RowProblem>) {
-        for loss in self.successions.into_iter().filter_map(Succession::loss) {
+        for loss in self.successions.values().filter_map(|candidates| Succession::loss(candidates)) {
             self.problems.insert((loss.table.clone().into(), loss.kind), loss);
         }
         (self.rows, self.problems.into_values().collect())
@@ -216,14 +206,14 @@ impl<'a> RowCheck<'a> {
         table: Option<&Table>,
         key: &[u8],
         row: Option<&Value>,
-        row_bytes: usize,
+        steps_max: usize,
     ) -> Option<(RowProblemKind, String, String)> {
         let Some(table) = table else {
             let message = "is in a table that the new version lacks";
             return Some((RowProblemKind::LeftBehind, String::new(), message.to_owned()));
         };
         let misfit = |path: String, message: String| Some((RowProblemKind::Misfit, path, message));
-        let mut fit = Fit::new(self.new, STEPS_PER_BYTE * (STEPS_PER_BYTE + key.len() + row_bytes));
+        let mut fit = Fit::new(self.new, steps_max);
         // A text and a 64-bit integer can have the same JSON, but not the same encoding.
         let key_type = KeyType::of(&table.key);
         let json = key_type.decode(key).filter(|json| key_type.encode(json, true).as_deref() == Ok(key));
@@ -249,6 +239,30 @@ impl<'a> RowCheck<'a> {
         let message = "is unknown to the other version, which drops it whenever it writes the row";
         Some((RowProblemKind::UnknownField, format!("row{}", unknown?), message.to_owned()))
     }
+}
+
+fn tables_at_risk<'a>(old: &'a Description, new: &'a Description) -> BTreeMap<&'a [u8], Option<&'a Table>> {
+    let new_tables: BTreeMap<_, _> = new.tables.iter().map(|table| (table.name.as_bytes(), table)).collect();
+    let migrates = old.state_version != new.state_version;
+    let are_all_at_risk =
+        migrates || LostRoutes::find(old, new).is_some() || new.is_routed() != old.is_routed();
+    let (mut tables, mut steps_left) = (BTreeMap::new(), crate::compare::STEPS_MAX);
+    for table in &old.tables {
+        let next = new_tables.get(table.name.as_bytes()).copied();
+        if next.is_none_or(|next| {
+            are_all_at_risk
+                || rows_may_differ((old, table), (new, next), &mut steps_left)
+                || defaulted_fields(new, next)
+                    .any(|field| !defaulted_fields(old, table).any(|old| old == field))
+        }) {
+            tables.insert(table.name.as_bytes(), next);
+        }
+    }
+    if migrates {
+        // The migration may fill a new table, or an earlier version may have left rows in it.
+        tables.extend(new_tables.into_iter().map(|(name, table)| (name, Some(table))));
+    }
+    tables
 }
 
 fn row_name(table: Option<&Table>, routing_key: &[u8], key: &[u8]) -> String {

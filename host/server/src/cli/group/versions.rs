@@ -288,8 +288,8 @@ async fn wait_for_upgrade(
             };
             let message = format!("{subject}{name} still runs {}: {cause}", group.plugin);
             return Err(Failure::new(reason::UPGRADE_FAILED, message).cause(effect).remedy(format!(
-                "upload a version that can migrate the state, or raise the limit that `quorate group logs {name} --traps` \
-                 names, and upgrade again"
+                "upgrade to a version that can migrate from the current state version, or raise the limit that \
+                 `quorate group logs {name} --traps` names and try again"
             )));
         }
         if let Some(report) = report.filter(|report| !report.is_in_progress()) {

@@ -30,8 +30,9 @@ pub(crate) enum Occasion {
 /// The result for all ranges of a group.
 #[derive(Default)]
 pub(crate) struct RowFindings {
-    /// The first example of each kind in each table, with the number of rows in all ranges.
-    problems: BTreeMap<(String, RowProblemKind), RowProblem>,
+    /// The first example of each kind in each table, with the number of rows in all ranges. The flag keeps the
+    /// problems of fields apart from those of whole rows.
+    problems: BTreeMap<(String, RowProblemKind, bool), RowProblem>,
     migrates: bool,
     is_incomplete: bool,
     has_several_ranges: bool,
@@ -84,7 +85,8 @@ pub(crate) async fn check(client: &Client, group: &GroupName, plugin: &str) -> R
         findings.migration_failure =
             findings.migration_failure.or(checked.migration_failure.map(|cause| (range, cause)));
         for problem in checked.problems {
-            let known = findings.problems.entry((problem.table.clone(), problem.kind()));
+            let known =
+                findings.problems.entry((problem.table.clone(), problem.kind(), problem.path.is_empty()));
             known.and_modify(|known| known.rows += problem.rows).or_insert(problem);
         }
     }
@@ -144,7 +146,7 @@ impl RowFindings {
             RowProblemKind::LeftBehind => self.migrates || occasion == Occasion::Verification,
             _ => self.migrates || occasion != Occasion::Upgrade,
         };
-        let refused: Vec<_> = self.problems.values().filter(refuses).map(describe).collect();
+        let refused: Vec<_> = self.problems.values().filter(refuses).collect();
         if refused.is_empty() {
             let must_be_complete = self.migrates || occasion == Occasion::Verification;
             return if self.is_incomplete && must_be_complete {
@@ -155,6 +157,8 @@ impl RowFindings {
         }
         let remedy = if occasion == Occasion::Rollback {
             "upgrade to a fixed version that can read these rows"
+        } else if refused.iter().all(|problem| problem.kind() == RowProblemKind::ErasedField) {
+            "keep these values in the migration"
         } else {
             MIGRATION_REMEDY
         };
@@ -162,7 +166,7 @@ impl RowFindings {
             reason::UPGRADE_DIFFERS,
             format!("{plugin} would lose rows of {group}, so the group keeps its version"),
         )
-        .cause(refused.join("\n"))
+        .cause(Vec::from_iter(refused.into_iter().map(describe)).join("\n"))
         .remedy(format!("{remedy}, or use --accept-differences")))
     }
 
@@ -176,7 +180,7 @@ impl RowFindings {
 pub(crate) fn migration_failure(name: &str, plugin: &str, cause: &str) -> Failure {
     Failure::new(reason::UPGRADE_DIFFERS, format!("{plugin} failed to migrate the state of {name}: {cause}"))
         .cause("the migration ran in a copy of the group, and nothing was changed")
-        .remedy("upload a version that can migrate the state, or raise the limit if one is named above")
+        .remedy("use a version that can migrate from the current state version, or raise the limit if one is named above")
 }
 
 /// Prints warnings about the rows of a group.
@@ -217,6 +221,21 @@ mod tests {
             expected.dedup();
             assert_eq!(timeouts.into_inner(), expected);
         }
+    }
+
+    #[tokio::test]
+    async fn check_that_the_client_gives_up_on_is_repeated() {
+        // It accepts connections, and never answers.
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = silent.local_addr().expect("an address").to_string();
+        let client = Client::lazy([address], ClientConfig::default()).expect("an address");
+        let attempt = |client: Client| async move {
+            if client.config().deadline == LONG_TIMEOUT {
+                return Ok(CheckRowsResponse::default());
+            }
+            client.check_rows("a/shop", "a/shop@2").await
+        };
+        repeat_if_slow(&client.with_deadline(TIMEOUT), "a/shop", attempt).await.expect("repeated");
     }
 
     #[test]

@@ -71,6 +71,11 @@ async fn upgrade_deploy_and_rollback_name_the_rows_that_they_would_lose() {
     write("quorate-app.toml", format!("{application}\nlimits.fuel_per_migration = 9000000000").as_bytes());
     assert_output(&cluster, "deploy --yes", 1, FORGOTTEN);
 
+    let foreign = order_key("zoë".as_bytes(), 1);
+    submit("ada", edit(&foreign, b"{}")).await;
+    assert_output(&cluster, "deploy --yes", 1, "has the routing key of another range");
+    submit("ada", edit(&foreign, b"")).await;
+
     submit("ada", draft(b"ada", b"")).await;
     submit("zoë", [draft("zoë".as_bytes(), b""), edit(&order_key("zoë".as_bytes(), 999), b"")].concat())
         .await;

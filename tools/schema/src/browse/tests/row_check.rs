@@ -32,7 +32,10 @@ fn put(group: &mut Group, route: &str, table: &str, key: &str, row: &str) {
 /// Returns the problems as text, and the number of pairs that were read.
 fn check(group: &Group, old: &Value, new: &Value) -> (Vec<String>, usize) {
     let (old, new) = (description(old), description(new));
-    let Some(mut check) = RowCheck::new(&old, &new) else { return (Vec::new(), 0) };
+    if !RowCheck::is_needed(&old, &new) {
+        return (Vec::new(), 0);
+    }
+    let mut check = RowCheck::new(&old, &new);
     let (mut keys, mut reads) = (RowCheck::keys(), 0);
     while let Some((key, value)) = group.pairs.range(keys.clone()).next() {
         check.visit(key, value, group.position(b"").len());
@@ -76,7 +79,7 @@ fn new_table_is_checked_after_a_migration() {
     let (mut group, old) = (Group::default(), description(&json!({})));
     put(&mut group, "", "added", "a", "7");
     let new = Description { state_version: 1, ..description(&json!({"added": table(&record(&json!({})))})) };
-    let mut check = RowCheck::new(&old, &new).expect("the table is at risk");
+    let mut check = RowCheck::new(&old, &new);
     group.pairs.iter().for_each(|(key, value)| check.visit(key, value, 0));
     assert_eq!(check.finish().1[0].kind, RowProblemKind::Misfit);
 }
@@ -100,11 +103,13 @@ fn rows_under_routing_keys_that_no_method_reaches_are_left_behind() {
         Description::parse(version.to_string().as_bytes()).expect("valid")
     };
     let mixed = version(&[true, false]);
-    assert!(RowCheck::new(&mixed, &version(&[false, true])).is_none());
+    assert!(!RowCheck::is_needed(&mixed, &version(&[false, true])));
+    // Each range has had its own rows under the empty routing key.
+    assert!(RowCheck::is_needed(&version(&[false, false]), &mixed));
 
     let (migrated, position) = (Description { state_version: 1, ..mixed.clone() }, group.position(b"berlin"));
     let after = [&position[..], &[0]].concat();
-    let mut check = RowCheck::new(&mixed, &migrated).expect("the table is at risk");
+    let mut check = RowCheck::new(&mixed, &migrated);
     check.set_bounds(&position, Some(&after));
     group.pairs.iter().for_each(|(key, value)| check.visit(key, value, group.position(b"").len()));
     let found = check.finish().1.into_iter().map(|found| (found.kind, found.row, found.rows));
@@ -112,7 +117,7 @@ fn rows_under_routing_keys_that_no_method_reaches_are_left_behind() {
 
     for (routed, expected) in [(true, r#""a""#), (false, r#""a" under the routing key "berlin""#)] {
         let new = version(&[routed; 2]);
-        let mut check = RowCheck::new(&mixed, &new).expect("the table is at risk");
+        let mut check = RowCheck::new(&mixed, &new);
         for (key, value) in &group.pairs {
             check.visit(key, value, group.position(b"").len());
         }
@@ -137,7 +142,7 @@ fn field_that_a_migration_erases_from_all_rows_is_reported() {
     };
     let stored = group([FLOOR, r#"{"note":"x","tier":1}"#, r#"{"note":"y"}"#]);
     for (migrated, expected) in [
-        (["{}"; 3], r#"row.note of "b" x2 nor row.tier row.lines[].floor"#),
+        (["{}"; 3], r#"row.note of "b" x2 also erased: row.tier row.lines[].floor"#),
         ([FLOOR, r#"{"tier":1}"#, "{}"], r#"row.note of "b" x2"#),
         ([FLOOR, r#"{"note":"x","tier":0}"#, "{}"], r#"row.tier of "b" x1"#),
         ([r#"{"lines":["a",{}]}"#, r#"{"note":"x","tier":1}"#, "{}"], r#"row.lines[].floor of "a" x1"#),
@@ -149,7 +154,7 @@ fn field_that_a_migration_erases_from_all_rows_is_reported() {
 
 /// Returns what the migration from one store to another has erased, as text.
 fn losses(old: (&Description, &Group), new: (&Description, &Group)) -> String {
-    let mut check = RowCheck::new(old.0, new.0).expect("the table is at risk");
+    let mut check = RowCheck::new(old.0, new.0);
     new.1.pairs.iter().for_each(|(key, value)| check.visit(key, value, 0));
     if check.begin_stored_rows() {
         old.1.pairs.iter().for_each(|(key, value)| check.visit(key, value, 0));
@@ -186,6 +191,29 @@ fn loss_is_reported_after_a_rename_a_change_of_keys_and_the_clearing_of_a_table(
     ] {
         let new = Description { state_version: 1, ..description(&json!({name: noted})) };
         assert_eq!(losses((&old, &stored), (&new, &group(name, rows))), expected, "{name}: {rows:?}");
+    }
+    let new = Description { state_version: 1, ..description(&json!({"payments": noted, "trips": noted})) };
+    let mut migrated = group("trips", &[("a", "{}"), ("b", NOTE)]);
+    migrated.pairs.extend(group("payments", &[("a", "{}"), ("b", "{}")]).pairs);
+    assert_eq!(losses((&old, &stored), (&new, &migrated)), "");
+}
+
+#[test]
+fn search_for_erased_fields_gives_up_on_a_row_that_would_take_too_long() {
+    let fields = Value::from_iter((0..900).map(|number| (format!("f{number}"), json!({}))));
+    let old = description(
+        &json!({"t": table(&json!({"type": "array", "items": {"type": "object", "properties": fields}}))}),
+    );
+    let new = Description { state_version: 1, ..old.clone() };
+    let group = |row: &str| {
+        let mut group = Group::default();
+        put(&mut group, "", "t", "a", row);
+        group
+    };
+    let stored = group(r#"[{"f99":1}]"#);
+    for (items, expected) in [(1, r#"row[].f99 of "a" x1"#), (1000, "")] {
+        let migrated = group(&json!(vec![json!({}); items]).to_string());
+        assert_eq!(losses((&old, &stored), (&new, &migrated)), expected);
     }
 }
 
