@@ -6,7 +6,7 @@ use quorate_replica::in_memory::{InMemoryReplica, MemoryDisk, MemoryLog, group};
 use quorate_replica::interception::{CallKind, InterceptedPlugin, Interceptor};
 use quorate_replica::ports::{
     Call, CallFailure, Callback, Event, GroupLimits, HostFault, Instance, LifecycleEvent, LogLine, Plugin,
-    StateStore,
+    StateStore, Trap,
 };
 use quorate_replica::tables::Outbox;
 use quorate_replica::{
@@ -24,7 +24,7 @@ pub const INITIAL_TIME_MS: u64 = 1_000;
 pub struct ScriptReplica {
     inner: InMemoryReplica,
     /// Collects the lines that the plugin logs while its state is saved or loaded.
-    pub(crate) log: MemoryLog,
+    log: MemoryLog,
     /// The clock, from which entries take their log time.
     pub(crate) time_ms: u64,
     caller: Option<Caller>,
@@ -33,6 +33,8 @@ pub struct ScriptReplica {
     takes_checkpoints: bool,
     /// Why the first of those checkpoints that failed did so.
     pub(crate) checkpoint_failure: Option<CallFailure>,
+    /// The trap of a migration, a slice or a checkpoint in the latest entry.
+    trap: Option<Trap>,
     /// Collects the emitted events, if it is set.
     pub(crate) events: Option<Vec<Event>>,
 }
@@ -86,12 +88,16 @@ impl ScriptReplica {
             route: None,
             takes_checkpoints,
             checkpoint_failure: None,
+            trap: None,
             events: None,
         })
     }
 
     fn append(&mut self, body: EntryBody) -> Result<EntryResult, ReplicaFault> {
+        // An automatic checkpoint may have left one.
+        drop(self.log.take_trap());
         let result = self.inner.append(body)?;
+        self.trap = self.log.take_trap();
         if let Some(events) = &mut self.events {
             events.extend(result.commands.iter().flat_map(|call| &call.events).cloned());
         }
@@ -102,6 +108,12 @@ impl ScriptReplica {
             self.checkpoint_failure.get_or_insert(failure);
         }
         Ok(result)
+    }
+
+    /// Completes the stack in the shortened text of a failed upgrade or slice, if the plugin trapped in the latest entry.
+    pub(crate) fn with_whole_stack(&self, failure: String) -> String {
+        let Some(trap) = &self.trap else { return failure };
+        Vec::from_iter(failure.lines().take(1).chain(trap.message.lines().skip(1))).join("\n")
     }
 
     #[must_use]
@@ -193,7 +205,7 @@ impl ScriptReplica {
         let order = Order::Activate(Activation { number: self.inner.index(), plugin: subject.digest });
         let result = self.append(EntryBody::Order { time_ms: self.time_ms, order })?;
         let failure = result.activation.and_then(|record| record.failure.clone());
-        Ok(failure.map(|failure| self.log.with_whole_stack(failure)))
+        Ok(failure.map(|failure| self.with_whole_stack(failure)))
     }
 
     /// Runs a command on a temporary instance, as if it were the next entry, and discards its effects. Returns `None`
@@ -270,5 +282,30 @@ impl ScriptReplica {
         self.inner.reopen()?;
         self.inner.catch_up()?;
         Ok(*self.inner.replica.applied() == applied)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_replica::ports::{LogSink, TrapKind};
+    use quorate_replica_testing::NativePlugin;
+
+    #[test]
+    fn failure_gets_the_whole_stack_of_its_own_trap_only() {
+        let subject = |kind, name: &[u8]| PluginUnderTest {
+            plugin: Arc::new(NativePlugin::with_state_version(kind, 0)),
+            digest: PluginDigest::of(name),
+            limits: GroupLimits::default(),
+        };
+        let setup = GroupSetup::new(group(), subject(MachineKind::Memory, b"old"));
+        let mut replica = ScriptReplica::open(&setup, Bounds::all()).unwrap();
+        let trap = Trap { kind: TrapKind::Instruction, message: "boom\n    at convert".to_owned() };
+        replica.log.write_trap(1, "save", &trap);
+        let refusal = replica.upgrade(&subject(MachineKind::Store, b"new")).unwrap().unwrap();
+        assert_eq!(refusal.lines().count(), 1, "{refusal}");
+
+        replica.trap = Some(trap);
+        assert_eq!(replica.with_whole_stack("trapped\n    at con".to_owned()), "trapped\n    at convert");
     }
 }

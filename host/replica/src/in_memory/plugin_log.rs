@@ -11,7 +11,7 @@ use std::{
 #[derive(Clone, Debug, Default)]
 pub struct MemoryLog {
     lines: Arc<Mutex<Vec<LogLine>>>,
-    pub(crate) last_trap: Arc<LastTrap>,
+    last_trap: Arc<LastTrap>,
 }
 
 impl MemoryLog {
@@ -21,11 +21,10 @@ impl MemoryLog {
         mem::take(&mut *self.lines.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Completes the stack in the shortened text of a failed upgrade or slice, if the plugin has just trapped.
+    /// Removes and returns the latest trap of a call other than a command, such as `save` or `migrate`.
     #[must_use]
-    pub fn with_whole_stack(&self, failure: String) -> String {
-        let Some(trap) = self.last_trap.take() else { return failure };
-        Vec::from_iter(failure.lines().take(1).chain(trap.message.lines().skip(1))).join("\n")
+    pub fn take_trap(&self) -> Option<Trap> {
+        self.last_trap.take()
     }
 }
 
@@ -60,21 +59,5 @@ impl LogSink for LastTrap {
     fn write_trap(&self, _index: u64, call: &str, trap: &Trap) {
         let named = Trap { kind: trap.kind, message: format!("in {call}: {}", trap.message) };
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(named);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::ports::TrapKind;
-
-    #[test]
-    fn shortened_failure_gets_the_whole_stack_of_its_own_trap() {
-        let log = MemoryLog::default();
-        let message = "boom\n    at convert\n    in migrate".to_owned();
-        log.write_trap(7, "migrate", &Trap { kind: TrapKind::Instruction, message });
-        let whole = "trapped: boom\n    at convert\n    in migrate";
-        assert_eq!(log.with_whole_stack("trapped: boom\n    at con".to_owned()), whole);
-        assert_eq!(log.with_whole_stack("refused".to_owned()), "refused");
     }
 }

@@ -118,7 +118,7 @@ impl Replayer {
             fault => fault.into(),
         })?;
         let replayed = ReplayedEntry::new(entry, self.applied().time_ms, &timers, result, self.logs.take());
-        Ok(ReplayedEntry { trap: self.logs.last_trap.take(), ..replayed })
+        Ok(ReplayedEntry { trap: self.logs.take_trap(), ..replayed })
     }
 
     /// Applies the entries of [`ReplayPorts::history`] up to and including `last`.

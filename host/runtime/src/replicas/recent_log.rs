@@ -1,7 +1,7 @@
 //! Keeps a replica's most recent plugin log lines and traps, in bounded memory.
 
 use quorate_replica::ports::LogLevel;
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 
 /// Longer messages are truncated.
 const MESSAGE_BYTES_MAX: usize = 1024;
@@ -34,6 +34,16 @@ struct Ring {
     bytes: usize,
 }
 
+impl Ring {
+    /// Returns the position of the oldest record whose message occurs again.
+    fn first_repeated(&self) -> Option<usize> {
+        let mut later = HashSet::new();
+        let repeated =
+            self.records.iter().enumerate().rev().filter(|(_, record)| !later.insert(&record.message));
+        repeated.map(|(position, _)| position).min()
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct RecentLog {
     lines: Ring,
@@ -49,18 +59,12 @@ impl RecentLog {
         let message = message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned();
         let record = LogRecord { time_ms, index, level, message };
         ring.bytes += record.bytes();
-        // The retries of one call would otherwise displace all other traps.
-        if level.is_none()
-            && ring.bytes > bytes_max
-            && let Some(repeated) = ring.records.iter().position(|earlier| earlier.message == record.message)
-        {
-            ring.bytes -= record.bytes();
-            ring.records.remove(repeated);
-        }
-        while let Some(oldest) = ring.records.pop_front_if(|_| ring.bytes > bytes_max) {
-            ring.bytes -= oldest.bytes();
-        }
         ring.records.push_back(record);
+        while ring.bytes > bytes_max {
+            // The retries of one call would otherwise displace all other traps.
+            let repeated = if level.is_none() { ring.first_repeated() } else { None };
+            ring.bytes -= ring.records.remove(repeated.unwrap_or(0)).map_or(0, |evicted| evicted.bytes());
+        }
     }
 
     /// The lines and then the traps, each oldest first.
@@ -78,8 +82,9 @@ mod tests {
         let mut log = RecentLog::default();
         log.push(0, 0, None, "the cause");
         (1..=100).for_each(|index| log.push(0, index, None, &"x".repeat(900)));
+        log.push(0, 101, None, &"y".repeat(900));
         let indexes: Vec<_> = log.records().iter().map(|record| record.index).collect();
-        assert_eq!(indexes, [0].into_iter().chain(93..=100).collect::<Vec<_>>());
+        assert_eq!(indexes, [0].into_iter().chain(94..=101).collect::<Vec<_>>());
     }
 
     #[test]

@@ -214,7 +214,7 @@ fn adopt(target: &mut ScriptReplica, source: &ScriptReplica, slice: &Slice) -> R
         match target.apply_order(RangeOrder::Adopt(part))?.verdict_on(slice) {
             Some(Verdict::Adopted) => break,
             Some(Verdict::Refused(reason)) => {
-                return Err(ReshardingError::Plugin(target.log.with_whole_stack(reason)));
+                return Err(ReshardingError::Plugin(target.with_whole_stack(reason)));
             }
             None if target.range().received_bytes(slice.id) > received_bytes => {}
             None => {
@@ -275,7 +275,7 @@ fn has_state_from(
 
 fn release_error(range: &ScriptReplica) -> ReshardingError {
     let failure = range.range().progress.failure.as_ref().map(ToString::to_string);
-    let failure = failure.map(|failure| range.log.with_whole_stack(failure));
+    let failure = failure.map(|failure| range.with_whole_stack(failure));
     ReshardingError::Plugin(failure.unwrap_or_else(|| "the floor is above the range".into()))
 }
 

@@ -1,6 +1,9 @@
 //! The output of the plugin commands that run locally: `new`, `test`, `build`, `example` and `check`.
 
-use crate::{cli::output::Report, cli::output::size, cli::plugin_lines::PluginLines};
+use crate::cli::{
+    output::{Report, count, size},
+    plugin_lines::PluginLines,
+};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
@@ -79,7 +82,8 @@ impl Report for TestReport {
     fn human(&self) -> String {
         let Self { file, cases, steps, fuel, slices, .. } = self;
         let moved = slices.map_or_default(|slices| format!("; {slices} slices moved between ranges"));
-        format!("{} passed: {cases} cases with {steps} steps, using {fuel} fuel{moved}", file.display())
+        let (cases, steps) = (count(*cases as u64, "case", "cases"), count(*steps as u64, "step", "steps"));
+        format!("{} passed: {cases} with {steps}, using {fuel} fuel{moved}", file.display())
     }
 }
 
