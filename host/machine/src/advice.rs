@@ -1,7 +1,11 @@
 //! Adds the limit, the likely cause and a remedy to a trap's message. The kind never changes, because it is stored with
 //! idempotency keys, and can be hashed.
 
-use crate::state::{HostState, Phase};
+use crate::{
+    call_log::CallLog,
+    outcome::log_excerpt,
+    state::{HostState, Phase},
+};
 use quorate_replica::ports::{Trap, TrapKind, limit_remedy};
 use std::num::NonZeroUsize;
 use wasmtime::{Error, WasmBacktrace};
@@ -37,10 +41,16 @@ pub(crate) fn for_trap(trap: &Trap, error: &Error, state: &HostState, budget: u6
         TrapKind::Instruction if fault_address(error) >= Some(WRAPPED_STACK_ADDRESS_MIN) => {
             format!(" below address 0, so the plugin has probably overflowed its stack; {RECURSION_REMEDY}")
         }
+        TrapKind::Instruction if state.log.dropped > 0 => dropped_lines_advice(&state.log),
         TrapKind::Instruction | TrapKind::NotAllowed | TrapKind::EntryFull | TrapKind::Watchdog => {
             String::new()
         }
     }
+}
+
+fn dropped_lines_advice(log: &CallLog) -> String {
+    let last = log_excerpt(&log.last_errors).map_or_default(|excerpt| format!(", and ended with: {excerpt}"));
+    format!("; its log was cut at the group's limit (log_lines_per_command_max){last}")
 }
 
 fn fuel_advice(error: &Error, state: &HostState, budget: u64) -> String {

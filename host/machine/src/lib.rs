@@ -8,6 +8,7 @@
 
 mod advice;
 mod byte_arena;
+mod call_log;
 mod check;
 mod code_cache;
 mod compiler;
@@ -35,7 +36,6 @@ mod settings;
 mod slots;
 mod stack;
 mod state;
-mod stdio;
 mod text;
 
 #[cfg(test)]

@@ -22,12 +22,17 @@ const LOG_EXCERPT_BYTES_MAX: usize = 1_000;
 /// Appends the plugin's logged warnings and errors to the message of a trap that a WebAssembly instruction
 /// raised. The engine knows only that the plugin aborted, while the log says why.
 pub(crate) fn with_log_excerpt(trap: Trap, logs: &[LogLine]) -> Trap {
-    let logged = logs.iter().filter(|line| line.level >= LogLevel::Warn && !line.message.is_empty());
-    let logged = logged.map(|line| line.message.as_str()).collect::<Vec<_>>().join(" / ");
-    if trap.kind != TrapKind::Instruction || logged.is_empty() {
-        return trap;
+    match log_excerpt(logs).filter(|_| trap.kind == TrapKind::Instruction) {
+        Some(excerpt) => Trap { message: format!("{}; the plugin logged: {excerpt}", trap.message), ..trap },
+        None => trap,
     }
-    Trap { message: format!("{}; the plugin logged: {}", trap.message, truncate_middle(logged)), ..trap }
+}
+
+/// Joins the warnings and errors, if there are any.
+pub(crate) fn log_excerpt<'a>(logs: impl IntoIterator<Item = &'a LogLine>) -> Option<String> {
+    let logged = logs.into_iter().filter(|line| line.level >= LogLevel::Warn && !line.message.is_empty());
+    let logged = logged.map(|line| line.message.as_str()).collect::<Vec<_>>().join(" / ");
+    (!logged.is_empty()).then(|| truncate_middle(logged))
 }
 
 /// Shortens a long text by removing its middle. Plugins log an error with its stack trace: JavaScript and Go

@@ -1,8 +1,8 @@
 //! Holds the host-side state of an instance and of its current call.
 
 use crate::{
-    byte_arena::ByteArena, diagnostics::CallTrace, labels::ScheduledCall, memory::MemoryLimiter,
-    random::RandomStream, stdio::StdioBuffer,
+    byte_arena::ByteArena, call_log::CallLog, diagnostics::CallTrace, labels::ScheduledCall,
+    memory::MemoryLimiter, random::RandomStream,
 };
 use bytes::Bytes;
 use quorate_replica::{
@@ -97,8 +97,7 @@ pub(crate) struct HostState {
     /// The key range that this group serves. `None` in an unsharded group.
     pub(crate) range: Option<Arc<RangeState>>,
     pub(crate) random: Option<RandomStream>,
-    pub(crate) logs: Vec<LogLine>,
-    stdio: StdioBuffer,
+    pub(crate) log: CallLog,
     pub(crate) events: Vec<Event>,
     pub(crate) event_key: Option<Bytes>,
     /// The topic of the last event, cached because the next event usually has the same one.
@@ -154,8 +153,7 @@ impl HostState {
             next_routing_key: None,
             range: None,
             random: None,
-            logs: Vec::new(),
-            stdio: StdioBuffer::default(),
+            log: CallLog::default(),
             events: Vec::new(),
             event_key: None,
             last_topic: None,
@@ -209,8 +207,7 @@ impl HostState {
         self.caller = self.next_caller.take();
         self.routing_key = self.next_routing_key.take();
         self.random = None;
-        self.logs.clear();
-        self.stdio.clear();
+        self.log.clear();
         self.events.clear();
         self.event_key = None;
         if !self.timers.is_empty() {
@@ -227,13 +224,12 @@ impl HostState {
 
     /// Logs bytes that the plugin wrote to standard output or standard error.
     pub(crate) fn print(&mut self, level: LogLevel, bytes: &[u8]) {
-        self.stdio.write(level, bytes, &self.limits, &mut self.logs);
+        self.log.print(level, bytes, &self.limits);
     }
 
     /// Takes the log lines of the current call, including incomplete lines of output.
     pub(crate) fn take_logs(&mut self) -> Vec<LogLine> {
-        self.stdio.flush(&self.limits, &mut self.logs);
-        std::mem::take(&mut self.logs)
+        self.log.take(&self.limits)
     }
 
     /// Whether the plugin caused the call to fail: a host function trapped, or a growth request was denied.

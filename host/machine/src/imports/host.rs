@@ -5,9 +5,8 @@ use crate::{
     check::HOST,
     fuel,
     state::{HostState, Phase},
-    text,
 };
-use quorate_replica::ports::{Event, GroupLimits, LogLevel, LogLine};
+use quorate_replica::ports::{Event, GroupLimits, LogLevel};
 use std::sync::Arc;
 use wasmtime::{
     Result, StoreContextMut,
@@ -81,14 +80,10 @@ fn log(mut context: Context<'_>, level: Level, message: &WasmStr) -> Result<()> 
     let message = message.to_str(&context)?;
     let limits = context.data().limits.clone();
     let bytes_max = usize::try_from(limits.log_line_bytes_max).unwrap_or(usize::MAX);
-    let bytes = message.len();
-    let has_capacity = length(context.data().logs.len()) < limits.log_lines_per_command_max;
-    let line = has_capacity.then(|| text::log_line(&message, bytes_max));
+    let (bytes, start) = (message.len(), message[..message.floor_char_boundary(bytes_max)].to_owned());
     drop(message);
     fuel::charge(&mut context, fuel::CALL + fuel::EFFECT + fuel::bytes(bytes))?;
-    if let Some(message) = line {
-        context.data_mut().logs.push(LogLine { level: level.into(), message });
-    }
+    context.data_mut().log.push(level.into(), &start, &limits);
     Ok(())
 }
 

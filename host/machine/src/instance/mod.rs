@@ -297,7 +297,7 @@ impl WasmInstance {
     fn trap_failure(&mut self, trap: Trap) -> CallFailure {
         let logs = self.sandbox.store.data_mut().take_logs();
         let trap = self.explain(trap, &logs);
-        self.sandbox.store.data_mut().logs = logs;
+        self.sandbox.store.data_mut().log.lines = logs;
         CallFailure::Trapped(trap)
     }
 }
