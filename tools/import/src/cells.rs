@@ -19,6 +19,9 @@ use std::cell::OnceCell;
 
 /// The number of a cell's characters that a message quotes.
 const QUOTED_CHARS_MAX: usize = 64;
+/// The length of the list of an enum's values in a message.
+const LISTED_CHARS_MAX: usize = 200;
+const NO_CENTURY: &str = "whose year has no century; write four digits, or use %y in --time-format if all years are from 1969 to 2068";
 
 pub(crate) struct Cells<'a> {
     pub(crate) target: &'a Target,
@@ -90,7 +93,10 @@ impl<'a> Cells<'a> {
                 let values = &self.target.description[*id].values;
                 let lowercase = text.to_lowercase();
                 let mut similar = values.iter().filter(|value| value.to_lowercase() == lowercase);
-                quoted(similar.next().filter(|_| similar.next().is_none()).map_or(cell, |value| value))
+                let exact = values.iter().find(|value| *value == cell);
+                quoted(exact.or_else(|| similar.next().filter(|_| similar.next().is_none())).ok_or_else(
+                    || format!("which is none of {:.LISTED_CHARS_MAX$}", printable(&values.join(", "))),
+                )?)
             }
             Shape::Boolean => match text.to_lowercase().as_str() {
                 "true" | "t" | "yes" | "y" | "1" => "true".to_owned(),
@@ -137,7 +143,7 @@ impl<'a> Cells<'a> {
         let format = self.options.time_format.as_ref();
         if let Some(parsed) = format.and_then(|format| strtime::parse(format, text).ok()) {
             if parsed.year().is_some_and(|year| year < 1000) {
-                return Err("whose year has no century; use %y in --time-format".to_owned());
+                return Err(NO_CENTURY.to_owned());
             }
             return match (parsed.to_timestamp(), parsed.to_datetime()) {
                 (Ok(instant), _) => Ok((Offset::UTC.to_datetime(instant), Some(Offset::UTC))),
@@ -146,6 +152,8 @@ impl<'a> Cells<'a> {
             };
         }
         let iso = text.strip_suffix(" UTC").map_or_else(|| text.to_owned(), |time| format!("{time}Z"));
+        // SQL Server puts a space before the offset.
+        let iso = iso.replacen(" +", "+", 1).replacen(" -", "-", 1);
         // A zone in brackets does not replace the offset.
         let pieces = Pieces::parse(&iso)
             .ok()

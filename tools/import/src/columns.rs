@@ -75,7 +75,11 @@ enum Values {
 
 /// Returns a name without its letter case and punctuation, so that `Customer ID` matches `customerId`.
 fn normalized(name: &str) -> String {
-    name.chars().filter(|character| character.is_alphanumeric()).flat_map(char::to_lowercase).collect()
+    letters(name).collect()
+}
+
+pub(crate) fn letters(name: &str) -> impl Iterator<Item = char> {
+    name.chars().filter(|character| character.is_alphanumeric()).flat_map(char::to_lowercase)
 }
 
 pub(crate) fn is_named(name: &str, wanted: &str) -> bool {

@@ -8,7 +8,7 @@ use crate::{
     records::{CLOSE_QUOTE, Record, Records},
 };
 use quorate_schema::naming::{printable, quoted};
-use std::io::BufRead;
+use std::{collections::BTreeSet, io::BufRead};
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The number of rows in which the header is sought, because a title may precede it.
@@ -74,8 +74,7 @@ pub(crate) fn read(
             );
             return Err(InputError::new(cause, "check --key-column, or remove the lines above the header"));
         }
-        // Concatenated files repeat the header.
-        if line <= header_line || filled == 0 || is_header(&record, &header) {
+        if line <= header_line || filled == 0 || repeats_header(&record, &names[..named], line)? {
             continue;
         }
         let stray = || {
@@ -106,9 +105,28 @@ fn is_blank(cell: &[u8]) -> bool {
     cell.trim_ascii().is_empty()
 }
 
-fn is_header(record: &[&[u8]], header: &[String]) -> bool {
-    let cells = record.iter().map(|cell| cell.strip_prefix("\u{feff}".as_bytes()).unwrap_or(cell));
-    header.len() > 1 && cells.eq(header.iter().map(String::as_bytes))
+/// Concatenated files repeat the header. Fails if its columns differ, because the later rows would be misread.
+fn repeats_header(record: &[&[u8]], header: &[&str], line: u64) -> Result<bool, InputError> {
+    let is_named = |cell: &[u8], name: &str| {
+        str::from_utf8(cell).is_ok_and(|cell| columns::letters(cell).eq(columns::letters(name)))
+    };
+    let is_name = |cell: &&[u8]| !is_blank(cell) && header.iter().any(|name| is_named(cell, name));
+    // One of the first two cells decides for almost every row.
+    if !record.iter().take(2).any(is_name) {
+        return Ok(false);
+    }
+    let known = record.iter().copied().filter(is_name).collect::<BTreeSet<_>>().len();
+    if known < 2 || 2 * known <= header.len() {
+        return Ok(false);
+    }
+    let (cells, rest) = record.split_at(header.len().min(record.len()));
+    let is_same =
+        cells.len() == header.len() && cells.iter().zip(header).all(|(cell, name)| is_named(cell, name));
+    if is_same && rest.iter().all(|cell| is_blank(cell)) {
+        return Ok(true);
+    }
+    let cause = format!("line {line} is a header with other columns than the first, or in another order");
+    Err(InputError::new(cause, "import each of the concatenated files on its own"))
 }
 
 fn check_header(names: &[&str], cells: &Cells<'_>, options: &Options) -> Result<Columns, Problem> {

@@ -11,6 +11,7 @@ use serde::de::IgnoredAny;
 use serde_json::Deserializer;
 use std::io::{BufRead, Read};
 
+const EXPORTED_MEMBERS: [&str; 5] = ["routing_key", "key", "value", "expires_ms", "error"];
 const ONE_PER_LINE: &str = "put one object on each line, with LF or CRLF line endings";
 
 pub(crate) fn read(
@@ -115,7 +116,14 @@ impl Lines<'_> {
 
     fn columns(&self, names: &[String], values: &[&str]) -> Result<Columns, Problem> {
         let names: Vec<_> = names.iter().map(String::as_str).collect();
-        let is_export = self.options.key_columns.is_empty() && names.contains(&"value");
+        let record = self.target.description.record(&self.target.table.row);
+        let is_flat_field = |name: &&str| {
+            !EXPORTED_MEMBERS.contains(name)
+                && record.is_some_and(|record| record.fields.iter().any(|field| is_named(name, &field.name)))
+        };
+        let is_export = self.options.key_columns.is_empty()
+            && names.contains(&"value")
+            && !names.iter().any(is_flat_field);
         if is_export && let Some(index) = names.iter().position(|name| *name == "error") {
             let error = serde_json::from_str::<String>(values[index]).unwrap_or_default();
             return Err(Problem::new(

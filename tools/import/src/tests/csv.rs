@@ -254,3 +254,23 @@ fn array_of_postgresql_names_its_conversion() {
     let rows = try_rows(&target, &Options::default(), "key,value\n1,{}\n2,\"{a,b}\"").unwrap();
     assert!(rows.len() == 2 && rows.iter().all(|row| row.ends_with("with to_json")), "{rows:?}");
 }
+
+#[test]
+fn later_header_is_skipped_in_any_spelling_and_refused_with_other_columns() {
+    let file =
+        |header: &str| format!("id,city,customerName,total,paid\n1,bonn,city,1,t\n{header}\n2,ulm,id,2,f\n");
+    assert_eq!(rows(&flat(), file("ID,City,Customer Name,Total,Paid,")), rows(&flat(), file("")));
+    assert_start(&rows(&flat(), file("")), &["[", "["]);
+    for header in ["id,customerName,city,total,paid", "id,city,customerName,total", "note,id,city,total,paid"]
+    {
+        assert_refused(&flat(), file(header), "line 3 is a header with other columns");
+    }
+}
+
+#[test]
+fn offset_may_follow_a_space_and_a_bad_enum_lists_its_values() {
+    let file =
+        "id,city,customerName,total,paid,at,status\n1,a,b,1,t,2026-03-04 13:05:00 +02:00,\n2,a,b,1,t,,held";
+    let rows = rows(&flat(), file);
+    assert!(rows[0].contains("2026-03-04T11:05:00") && rows[1].ends_with("none of open, closed"), "{rows:?}");
+}

@@ -155,3 +155,14 @@ fn value_that_kv_cannot_store_names_its_limit() {
     let rows = try_rows(&Target::kv("pairs").unwrap(), &Options::default(), line).unwrap();
     assert_start(&rows, &["line 1, value: has more than 1048576 bytes"]);
 }
+
+#[test]
+fn flat_object_may_have_a_field_named_value() {
+    let row =
+        json!({"type": "object", "properties": {"value": {"type": "string"}, "unit": {"type": "string"}}});
+    let target = table(&json!({"type": "string"}), &row, &json!({}), false);
+    let read = |line: Value| try_rows(&target, &Options::default(), line.to_string()).unwrap();
+    let exported = read(json!({"key": "a", "value": {"unit": "mg", "value": "5"}}));
+    assert_start(&exported, &["["]);
+    assert_eq!(read(json!({"key": "a", "value": "5", "unit": "mg"})), exported);
+}
