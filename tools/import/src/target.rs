@@ -163,8 +163,9 @@ impl Target {
     fn fit(&self, part: &str, ty: &Type, value: &Value) -> Result<(), Problem> {
         let field = |path: &str| format!("{part}{path}");
         match Fit::new(&self.description, STEPS_MAX).check(ty, value) {
-            Ok(None) => Ok(()),
-            Ok(Some(path)) => Err(unknown_field(field(&path), path.matches(['.', '[']).count() > 1)),
+            Ok(unknown) => unknown
+                .first()
+                .map_or(Ok(()), |path| Err(unknown_field(field(path), path.matches(['.', '[']).count() > 1))),
             Err(misfit) => Err(Problem::new(field(&misfit.path), misfit.message)),
         }
     }

@@ -12,6 +12,8 @@ use quorate_values::{Bytes, Decimal, Int64, Time, Uint64, safe_integer};
 use serde_json::{Map, Value};
 use std::str::FromStr;
 
+/// The number of unknown fields that are collected from each record, list or map.
+const UNKNOWN_FIELDS_MAX: usize = 32;
 /// The relative rounding error of a division.
 const QUOTIENT_ERROR_MAX: f64 = 4.0 * f64::EPSILON;
 /// The patterns that schemars writes for a map's integer keys.
@@ -26,8 +28,8 @@ pub struct Misfit {
     pub message: String,
 }
 
-/// The path of a field that a value has and its type lacks.
-pub type UnknownField = Option<String>;
+/// The paths of the fields that a value has and its type lacks. Of a list or a map, only the first item with each is named.
+pub type UnknownFields = Vec<String>;
 
 pub struct Fit<'a> {
     description: &'a Description,
@@ -43,11 +45,11 @@ impl<'a> Fit<'a> {
 
     /// # Errors
     /// Fails if the value does not fit. An unknown field alone is no error.
-    pub fn check(&mut self, ty: &Type, value: &Value) -> Result<UnknownField, Misfit> {
+    pub fn check(&mut self, ty: &Type, value: &Value) -> Result<UnknownFields, Misfit> {
         self.steps_left = self.steps_left.checked_sub(1).ok_or_else(|| misfit("is too complex to check"))?;
         let description = self.description;
         let unknown = match (&ty.shape, value) {
-            (Shape::Any, _) | (Shape::Null | Shape::Nullable(_), Value::Null) => return Ok(None),
+            (Shape::Any, _) | (Shape::Null | Shape::Nullable(_), Value::Null) => return Ok(Vec::new()),
             (Shape::Nullable(inner), _) => return self.check(inner, value),
             (Shape::Union(members), _) => return self.check_union(members, value),
             (Shape::Record(id), Value::Object(fields)) => self.check_record(&description[*id], fields)?,
@@ -58,7 +60,7 @@ impl<'a> Fit<'a> {
                 self.check_items(types.iter().zip(items))?
             }
             (Shape::Map(item), Value::Object(entries)) => {
-                let mut unknown = None;
+                let mut unknown = Vec::new();
                 for (name, value) in entries {
                     if let Some(expected) =
                         ty.constraints.get("propertyNames").and_then(|names| misfit_key(names, name))
@@ -68,12 +70,12 @@ impl<'a> Fit<'a> {
                             show(&name[..].into())
                         )));
                     }
-                    unknown = unknown.or(within(self.check(item, value), || field_path(name))?);
+                    add_item(&mut unknown, self.check(item, value), || field_path(name))?;
                 }
                 unknown
             }
-            (Shape::Enum(id), Value::String(text)) if description[*id].values.contains(text) => None,
-            (shape, _) if is_scalar_of(shape, value) => None,
+            (Shape::Enum(id), Value::String(text)) if description[*id].values.contains(text) => Vec::new(),
+            (shape, _) if is_scalar_of(shape, value) => Vec::new(),
             (shape, _) => {
                 let (name, hint) = (description.type_name(ty), form_hint(shape, value));
                 return Err(misfit(format!("is {}, not {name}{hint}", show(value))));
@@ -87,17 +89,21 @@ impl<'a> Fit<'a> {
     fn check_items<'v>(
         &mut self,
         items: impl Iterator<Item = (&'v Type, &'v Value)>,
-    ) -> Result<UnknownField, Misfit> {
-        let mut unknown = None;
+    ) -> Result<UnknownFields, Misfit> {
+        let mut unknown = Vec::new();
         for (index, (ty, value)) in items.enumerate() {
-            unknown = unknown.or(within(self.check(ty, value), || format!("[{index}]"))?);
+            add_item(&mut unknown, self.check(ty, value), || format!("[{index}]"))?;
         }
         Ok(unknown)
     }
 
-    fn check_record(&mut self, record: &Record, fields: &Map<String, Value>) -> Result<UnknownField, Misfit> {
+    fn check_record(
+        &mut self,
+        record: &Record,
+        fields: &Map<String, Value>,
+    ) -> Result<UnknownFields, Misfit> {
         self.steps_left = self.steps_left.saturating_sub(record.fields.len());
-        let (mut unknown, mut known) = (None, 0);
+        let (mut unknown, mut known) = (Vec::new(), 0);
         for field in &record.fields {
             let value = fields.get(&field.name);
             known += usize::from(value.is_some());
@@ -107,20 +113,22 @@ impl<'a> Fit<'a> {
                 None => Err(misfit("is missing")),
                 Some(value) => self.check(&field.ty, value),
             };
-            unknown = unknown.or(within(checked, || field_path(&field.name))?);
+            unknown.extend(within(checked, || field_path(&field.name))?);
         }
-        if unknown.is_none() && known < fields.len() {
-            unknown = fields.keys().find(|name| record.field(name).is_none()).map(|name| field_path(name));
+        if known < fields.len() {
+            let names = fields.keys().filter(|name| record.field(name).is_none());
+            unknown.extend(names.take(UNKNOWN_FIELDS_MAX).map(|name| field_path(name)));
         }
+        unknown.truncate(UNKNOWN_FIELDS_MAX);
         Ok(unknown)
     }
 
     /// Prefers a member that has all of the value's fields, or else the misfit that lies deepest.
-    fn check_union(&mut self, members: &[Type], value: &Value) -> Result<UnknownField, Misfit> {
+    fn check_union(&mut self, members: &[Type], value: &Value) -> Result<UnknownFields, Misfit> {
         let mut best = Err(misfit(format!("is {}, which fits none of its alternatives", show(value))));
         for member in members {
             match (self.check(member, value), &best) {
-                (Ok(None), _) => return Ok(None),
+                (Ok(unknown), _) if unknown.is_empty() => return Ok(unknown),
                 (Err(misfit), _) if self.steps_left == 0 => return Err(misfit),
                 (fitting @ Ok(_), Err(_)) => best = fitting,
                 (Err(misfit), Err(other)) if misfit.path.len() > other.path.len() => best = Err(misfit),
@@ -208,10 +216,27 @@ fn violated_keyword<'a>(constraints: &'a Constraints, value: &Value) -> Option<(
 }
 
 /// Prefixes the path of a part's result. Paths are built on the way up, so a value that fits costs no allocation.
-fn within(checked: Result<UnknownField, Misfit>, step: impl Fn() -> String) -> Result<UnknownField, Misfit> {
+fn within(
+    checked: Result<UnknownFields, Misfit>,
+    step: impl Fn() -> String,
+) -> Result<UnknownFields, Misfit> {
     checked
-        .map(|unknown| unknown.map(|path| step() + &path))
+        .map(|unknown| unknown.into_iter().map(|path| step() + &path).collect())
         .map_err(|misfit| Misfit { path: step() + &misfit.path, ..misfit })
+}
+
+/// Adds the unknown fields of an item that no earlier one had.
+fn add_item(
+    unknown: &mut UnknownFields,
+    mut checked: Result<UnknownFields, Misfit>,
+    step: impl Fn() -> String,
+) -> Result<(), Misfit> {
+    if let Ok(paths) = &mut checked {
+        paths.retain(|path| !unknown.iter().any(|earlier| earlier.ends_with(path)));
+    }
+    unknown.extend(within(checked, step)?);
+    unknown.truncate(UNKNOWN_FIELDS_MAX);
+    Ok(())
 }
 
 pub(crate) fn field_path(name: &str) -> String {

@@ -1,30 +1,52 @@
 //! Finds a field that both versions declare, and that a migration has nevertheless erased from all of a table's rows
 //! in one range.
 //!
-//! This happens if the migration reads the rows with an old type that omits an optional field, at any depth. The migrated
-//! rows are then valid, so only a comparison with the stored ones shows the loss.
+//! The migrated rows are then valid, so only a comparison with the stored ones shows the loss. At any depth, a migration
+//! can forget a field in three ways:
+//!
+//! | Cause | Stored | Migrated |
+//! | --- | --- | --- |
+//! | Its old type omits an optional field | `"a"`, absent | Absent, or the declared default |
+//! | In Go, it leaves a field out of a struct | `"a"`, `""` | The zero value |
+//! | In Python, the field has a default, which no description shows | `"a"`, `"b"` | One value in all rows |
 
 use crate::{Description, Field, Shape, Table, Type, fit::field_path};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    mem::discriminant,
+};
 
 /// The depth to which a row's parts are watched.
 const DEPTH_MAX: usize = 8;
 
-/// The optional fields of one table.
+/// The fields of one table.
 pub(super) struct ErasedFields<'a> {
-    /// Those that no migrated row has had so far.
+    /// Those that the migrated rows so far may have lost.
     unseen: Vec<Erased<'a>>,
     kept: BTreeSet<Vec<Step<'a>>>,
 }
 
 pub(super) struct Erased<'a> {
     steps: Vec<Step<'a>>,
-    default: Option<&'a Value>,
+    field: &'a Field,
+    /// The field's type, unless it has changed. A zero could then be a converted value.
+    shape: Option<&'a Shape>,
+    migrated: Migrated,
+    /// The first stored value, and whether there has been another.
+    stored: Option<(Value, bool)>,
     /// The number of rows that had it before the migration.
     pub(super) rows: u64,
     /// The name of the first of them.
     pub(super) first_row: String,
+}
+
+/// What all migrated rows so far have in a field.
+#[derive(PartialEq)]
+enum Migrated {
+    Unknown,
+    Blank,
+    Constant(Value),
 }
 
 /// Leads from a value to some of its parts.
@@ -35,11 +57,11 @@ enum Step<'a> {
     Items,
 }
 
-/// The types that a step leads to, of which there can be several in a union, and the field if it can be absent.
+/// The types that a step leads to, of which there can be several in a union, and its field.
 #[derive(Default)]
 struct Part<'a> {
     types: Vec<&'a Type>,
-    optional: Option<&'a Field>,
+    field: Option<&'a Field>,
 }
 
 impl<'a> ErasedFields<'a> {
@@ -56,9 +78,14 @@ impl<'a> ErasedFields<'a> {
             for (step, part) in parts(new.0, new_types, &mut parts_left) {
                 let Some(old_part) = old_parts.remove(&step) else { continue };
                 let steps = [&steps[..], &[step]].concat();
-                fields.extend(part.optional.map(|field| Erased {
+                let shape = only_shape(&part.types)
+                    .filter(|new| only_shape(&old_part.types).map(discriminant) == Some(discriminant(new)));
+                fields.extend(part.field.map(|field| Erased {
                     steps: steps.clone(),
-                    default: field.default.as_ref(),
+                    field,
+                    shape,
+                    migrated: Migrated::Unknown,
+                    stored: None,
                     rows: 0,
                     first_row: String::new(),
                 }));
@@ -80,17 +107,16 @@ impl<'a> ErasedFields<'a> {
 
     /// A field counts as kept if `steps_left` does not suffice to find out.
     pub(super) fn visit_migrated(&mut self, row: &Value, steps_left: &mut usize) {
-        let is_kept =
-            |field: &mut Erased<'_>| has_value(row, &field.steps, field.default, steps_left) != Some(false);
+        let is_kept = |field: &mut Erased<'_>| field.is_kept_in(row, steps_left) != Some(false);
         self.kept.extend(self.unseen.extract_if(.., is_kept).map(|field| field.steps));
     }
 
     /// Visits a row as it is before the migration, after all migrated rows. `name` names it.
     pub(super) fn visit_stored(&mut self, row: &Value, name: impl Fn() -> String, steps_left: &mut usize) {
-        let fields = self.unseen.iter_mut();
-        for erased in
-            fields.filter(|field| has_value(row, &field.steps, field.default, steps_left) == Some(true))
-        {
+        for erased in &mut self.unseen {
+            if erased.is_lost_from(row, steps_left) != Some(true) {
+                continue;
+            }
             if erased.rows == 0 {
                 erased.first_row = name();
             }
@@ -101,7 +127,7 @@ impl<'a> ErasedFields<'a> {
     /// Returns the fields that had values, outermost first, except the parts of such a field.
     pub(super) fn erased(&self) -> Vec<&Erased<'a>> {
         let mut found: Vec<&Erased<'a>> = Vec::new();
-        for erased in self.unseen.iter().filter(|erased| erased.rows > 0) {
+        for erased in self.unseen.iter().filter(|erased| erased.is_proved()) {
             if !found.iter().any(|outer| erased.steps.starts_with(&outer.steps)) {
                 found.push(erased);
             }
@@ -111,6 +137,46 @@ impl<'a> ErasedFields<'a> {
 }
 
 impl Erased<'_> {
+    fn is_blank(&self, value: &Value) -> bool {
+        value.is_null()
+            || Some(value) == self.field.default.as_ref()
+            || self.shape.is_some_and(|shape| is_zero(shape, value))
+    }
+
+    fn is_kept_in(&mut self, row: &Value, steps_left: &mut usize) -> Option<bool> {
+        let may_hide_default = self.field.optional && self.field.default.is_none();
+        for value in values_at(row, &self.steps, steps_left)? {
+            match &self.migrated {
+                Migrated::Unknown | Migrated::Blank if self.is_blank(value) => {
+                    self.migrated = Migrated::Blank;
+                }
+                Migrated::Unknown if may_hide_default && !value.is_object() => {
+                    self.migrated = Migrated::Constant(value.clone());
+                }
+                Migrated::Constant(constant) if constant == value => {}
+                _ => return Some(true),
+            }
+        }
+        Some(false)
+    }
+
+    fn is_lost_from(&mut self, row: &Value, steps_left: &mut usize) -> Option<bool> {
+        let values = values_at(row, &self.steps, steps_left)?;
+        let Migrated::Constant(constant) = &self.migrated else {
+            return Some(values.iter().any(|value| !self.is_blank(value)));
+        };
+        for &value in &values {
+            let (first, varies) = self.stored.get_or_insert_with(|| (value.clone(), false));
+            *varies |= first != value;
+        }
+        Some(values.iter().any(|value| !value.is_null() && *value != constant))
+    }
+
+    /// If all stored rows agree, another value in all migrated ones is an ordinary conversion.
+    fn is_proved(&self) -> bool {
+        self.rows > 0 && self.stored.as_ref().is_none_or(|(_, varies)| *varies)
+    }
+
     /// Returns a path such as `.lines[].note`.
     pub(super) fn path(&self) -> String {
         let text = |step: &Step<'_>| match step {
@@ -130,10 +196,10 @@ fn parts<'a>(
     let mut parts = BTreeMap::<_, Part<'_>>::new();
     while let Some(ty) = types.pop().filter(|_| *parts_left > 0) {
         let room = *parts_left;
-        let mut add = |step, ty, optional: Option<&'a Field>| {
+        let mut add = |step, ty, field: Option<&'a Field>| {
             let part = parts.entry(step).or_default();
             part.types.push(ty);
-            part.optional = part.optional.or(optional);
+            part.field = part.field.or(field);
             *parts_left = parts_left.saturating_sub(1);
         };
         match &ty.shape {
@@ -143,8 +209,7 @@ fn parts<'a>(
             Shape::Tuple(items) => items.iter().take(room).for_each(|item| add(Step::Items, item, None)),
             Shape::Record(id) => {
                 for field in description[*id].fields.iter().take(room) {
-                    let is_optional = field.optional || field.default.is_some();
-                    add(Step::Field(&field.name), &field.ty, is_optional.then_some(field));
+                    add(Step::Field(&field.name), &field.ty, Some(field));
                 }
             }
             _ => {}
@@ -153,27 +218,43 @@ fn parts<'a>(
     parts
 }
 
-/// Returns `None` if `steps_left` runs out.
-fn has_value(
-    value: &Value,
-    steps: &[Step<'_>],
-    default: Option<&Value>,
-    steps_left: &mut usize,
-) -> Option<bool> {
-    *steps_left = steps_left.checked_sub(1)?;
-    let Some((step, rest)) = steps.split_first() else {
-        return Some(!value.is_null() && Some(value) != default);
-    };
-    let mut any = |parts: &mut dyn Iterator<Item = &Value>| {
-        parts
-            .map(|part| has_value(part, rest, default, steps_left))
-            .find(|has| *has != Some(false))
-            .unwrap_or(Some(false))
-    };
-    match (step, value) {
-        (Step::Field(name), _) => any(&mut value.get(name).into_iter()),
-        (Step::Items, Value::Array(items)) => any(&mut items.iter()),
-        (Step::Items, Value::Object(entries)) => any(&mut entries.values()),
-        (Step::Items, _) => Some(false),
+fn only_shape<'a>(types: &[&'a Type]) -> Option<&'a Shape> {
+    match types {
+        [Type { shape: Shape::Nullable(inner), .. }] => Some(&inner.shape),
+        [only] => Some(&only.shape),
+        _ => None,
     }
+}
+
+fn is_zero(shape: &Shape, value: &Value) -> bool {
+    match (shape, value) {
+        (Shape::Int64 | Shape::Uint64 | Shape::Decimal, Value::String(digits)) => {
+            digits.bytes().all(|byte| matches!(byte, b'0' | b'.'))
+        }
+        (Shape::Time, Value::String(time)) => time.starts_with("0001-01-01T00:00:00"),
+        (_, Value::String(text)) => text.is_empty(),
+        (_, Value::Array(items)) => items.is_empty(),
+        (_, Value::Object(entries)) => entries.is_empty(),
+        _ => *value == false || value.as_f64() == Some(0.0),
+    }
+}
+
+/// Returns the values to which `steps` lead, with `null` for an absent field, or `None` if `steps_left` has run out.
+fn values_at<'v>(row: &'v Value, steps: &[Step<'_>], steps_left: &mut usize) -> Option<Vec<&'v Value>> {
+    let mut values = vec![row];
+    *steps_left = steps_left.checked_sub(1)?;
+    for step in steps {
+        let mut parts = Vec::new();
+        for value in values {
+            match (step, value) {
+                (Step::Field(name), Value::Object(_)) => parts.push(&value[name]),
+                (Step::Items, Value::Array(items)) => parts.extend(items),
+                (Step::Items, Value::Object(entries)) => parts.extend(entries.values()),
+                _ => {}
+            }
+        }
+        *steps_left = steps_left.saturating_sub(parts.len());
+        values = parts;
+    }
+    Some(values)
 }

@@ -6,7 +6,7 @@
 
 use super::{
     erased_fields::ErasedFields,
-    row_check::{RowProblem, RowProblemKind},
+    row_check::{RowProblem, RowProblemKind, list_others},
 };
 use crate::{Description, Table};
 use serde_json::Value;
@@ -17,8 +17,6 @@ const RENAMES_MAX: usize = 64;
 /// The number of parts of a row that are compared in one table, and in all of them together.
 const TABLE_PARTS_MAX: usize = 2_000;
 const ALL_PARTS_MAX: usize = 500_000;
-/// The number of further erased fields that a problem names.
-const LISTED_FIELDS_MAX: usize = 20;
 
 /// Comparisons, by the name of the table that is being read.
 pub(super) type Successions<'a> = BTreeMap<&'a [u8], Vec<Succession<'a>>>;
@@ -97,14 +95,10 @@ impl<'a> Succession<'a> {
         }
         let mut fields = self.fields.erased();
         fields.retain(|field| !successors.iter().any(|other| other.fields.keeps(field)));
-        let mut fields = fields.into_iter();
-        let (erased, count) = (fields.next()?, fields.len());
-        let mut others: Vec<_> =
-            fields.take(LISTED_FIELDS_MAX).map(|other| format!("row{}", other.path())).collect();
-        others.extend((count > others.len()).then(|| format!("{} more", count - LISTED_FIELDS_MAX)));
-        let others = if count == 0 { String::new() } else { format!("; also erased: {}", others.join(", ")) };
+        let (erased, others) = fields.split_first()?;
+        let others = list_others("also erased", others.iter().map(|other| format!("row{}", other.path())));
         let message = format!(
-            "has a value that no migrated row of {} in its range keeps, so the migration's old type may lack it{others}",
+            "has a value that no migrated row of {} in its range keeps, so the migration or its old type may omit it{others}",
             self.new.name
         );
         let path = format!("row{}", erased.path());

@@ -21,6 +21,10 @@ use std::{collections::BTreeMap, mem, ops::Range};
 /// The work for a row is bounded by this much for each of its bytes, and as much again as for this many bytes.
 const STEPS_PER_BYTE: usize = 100;
 const KEY_CHARS_MAX: usize = 100;
+/// The number of unknown fields that are counted in a table.
+const UNKNOWN_FIELDS_MAX: usize = 1_000;
+/// The number of further fields that a problem names.
+const LISTED_FIELDS_MAX: usize = 20;
 const FOREIGN_ROW: &str = "has the routing key of another range, to which no upgrade can move it; export it, and \
     import it with the new key";
 
@@ -66,6 +70,8 @@ pub struct RowCheck<'a> {
     /// The start and the end of the positions that the range owns.
     bounds: (&'a [u8], Option<&'a [u8]>),
     problems: BTreeMap<(Vec<u8>, RowProblemKind), RowProblem>,
+    /// The unknown fields of each table by their paths without indexes, each with its first full path.
+    unknown_fields: BTreeMap<&'a str, BTreeMap<String, String>>,
     rows: u64,
 }
 
@@ -115,6 +121,7 @@ impl<'a> RowCheck<'a> {
             lost_routes: LostRoutes::find(old, new),
             bounds: (&[], None),
             problems: BTreeMap::new(),
+            unknown_fields: BTreeMap::new(),
             rows: 0,
         }
     }
@@ -197,13 +204,19 @@ impl<'a> RowCheck<'a> {
         for loss in self.successions.values().filter_map(|candidates| Succession::loss(candidates)) {
             self.problems.insert((loss.table.clone().into(), loss.kind), loss);
         }
+        for (table, paths) in self.unknown_fields {
+            if let Some(problem) = self.problems.get_mut(&(table.into(), RowProblemKind::UnknownField)) {
+                let others = paths.into_values().filter(|path| *path != problem.path);
+                problem.message += &list_others("also unknown", others);
+            }
+        }
         (self.rows, self.problems.into_values().collect())
     }
 
     /// `row` is `None` if it is not valid JSON.
     fn examine(
-        &self,
-        table: Option<&Table>,
+        &mut self,
+        table: Option<&'a Table>,
         key: &[u8],
         row: Option<&Value>,
         steps_max: usize,
@@ -236,8 +249,15 @@ impl<'a> RowCheck<'a> {
             let message = format!("has its default but is not stored, so the index {index} omits the row");
             return Some((RowProblemKind::Unindexed, format!("row{}", field_path(field)), message));
         }
+        let first = format!("row{}", unknown.first()?);
+        let all = self.unknown_fields.entry(&table.name).or_default();
+        for path in unknown.iter().take(UNKNOWN_FIELDS_MAX.saturating_sub(all.len())) {
+            // Many rows have the same field in different items.
+            let parts = path.split('[').map(|part| part.split_once(']').map_or(part, |(_, rest)| rest));
+            all.entry(parts.collect()).or_insert_with(|| format!("row{path}"));
+        }
         let message = "is unknown to the other version, which drops it whenever it writes the row";
-        Some((RowProblemKind::UnknownField, format!("row{}", unknown?), message.to_owned()))
+        Some((RowProblemKind::UnknownField, first, message.to_owned()))
     }
 }
 
@@ -263,6 +283,13 @@ fn tables_at_risk<'a>(old: &'a Description, new: &'a Description) -> BTreeMap<&'
         tables.extend(new_tables.into_iter().map(|(name, table)| (name, Some(table))));
     }
     tables
+}
+
+/// Returns the end of a message, such as `; also erased: row.a, row.b`, or nothing if there are no paths.
+pub(super) fn list_others(label: &str, mut paths: impl Iterator<Item = String>) -> String {
+    let mut listed = Vec::from_iter(paths.by_ref().take(LISTED_FIELDS_MAX));
+    listed.extend(Some(paths.count()).filter(|rest| *rest > 0).map(|rest| format!("{rest} more")));
+    if listed.is_empty() { String::new() } else { format!("; {label}: {}", listed.join(", ")) }
 }
 
 fn row_name(table: Option<&Table>, routing_key: &[u8], key: &[u8]) -> String {

@@ -300,3 +300,54 @@ fn index_on_a_default_and_a_dropped_field_are_reported() {
     }
     assert!(kinds(&indexed, &plain).starts_with(r#"UnknownField t x1 "new": row.tier is unknown"#));
 }
+
+#[test]
+fn field_that_a_migration_resets_in_all_rows_is_reported() {
+    let (text, time) = (json!({"type": "string"}), json!({"type": "string", "format": "date-time"}));
+    let version = |state_version, ty: &Value, required: &[&str]| {
+        let row = json!({"type": "object", "properties": {"f": ty}, "required": required});
+        Description { state_version, ..description(&json!({"t": table(&row)})) }
+    };
+    let group = |values: [&str; 2]| {
+        let mut group = Group::default();
+        ["a", "b"]
+            .into_iter()
+            .zip(values)
+            .for_each(|(key, f)| put(&mut group, "", "t", key, &format!(r#"{{"f":{f}}}"#)));
+        group
+    };
+    let (x, y, empty, zero_time) = (r#""x""#, r#""y""#, r#""""#, r#""0001-01-01T00:00:00.000Z""#);
+    for ([old, new], required, stored, migrated, expected) in [
+        ([&text, &text], &["f"][..], [empty, x], [empty, empty], r#"row.f of "b" x1"#),
+        ([&time, &time], &["f"], [r#""2026-01-01T00:00:00.000Z""#; 2], [zero_time; 2], r#"row.f of "a" x2"#),
+        ([&text, &text], &[], [x, y], [x, x], r#"row.f of "b" x1"#),
+        // These are conversions.
+        ([&text, &json!({"type": "boolean"})], &["f"], [x, x], ["false"; 2], ""),
+        ([&text, &text], &[], [x, x], [y, y], ""),
+        ([&text, &text], &["f"], [x, y], [x, x], ""),
+    ] {
+        let (old, new) = (version(0, old, required), version(1, new, required));
+        assert_eq!(
+            losses((&old, &group(stored)), (&new, &group(migrated))),
+            expected,
+            "{stored:?} {migrated:?}"
+        );
+    }
+}
+
+#[test]
+fn all_unknown_fields_of_a_table_are_named_once() {
+    let record = |fields: Value| json!({"type": "object", "properties": fields});
+    let list = |item| json!({"type": "array", "items": record(item)});
+    let old =
+        json!({"t": table(&record(json!({"lines": list(json!({"zip": {}})), "phone": {}, "fax": {}})))});
+    let new = json!({"t": table(&record(json!({"lines": list(json!({}))})))});
+    let mut group = Group::default();
+    put(&mut group, "", "t", "a", r#"{"lines":[{"zip":1},{"zip":2}],"phone":1}"#);
+    put(&mut group, "", "t", "b", r#"{"lines":[{},{"zip":2}],"fax":1}"#);
+    let found = check(&group, &old, &new).0.concat();
+    assert!(
+        found.contains("row.lines[0].zip is") && found.ends_with("also unknown: row.fax, row.phone"),
+        "{found}"
+    );
+}
