@@ -8,7 +8,7 @@ const Charge = z.object({ id: z.int64() });
 
 export const charges = machine({ events: { charged: Charge } })
   .callback("charged", { of: http }, (ctx, _, outcome) => {
-    if (outcome.status !== "applied") return;
+    if (outcome.status !== "applied" || outcome.result.status >= 300) return;
     const { id } = Charge.parse(parse(outcome.result.text(), null, parseNumberAndBigInt));
     ctx.emit("charged", { id });
   })

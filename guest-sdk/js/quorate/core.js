@@ -7,6 +7,8 @@ import { getRandomBytes } from "wasi:random/random@0.2.0";
 
 /** The number of characters that are processed at once. The engine needs about 24 bytes for each that a pattern matches. */
 const CHUNK = 8192;
+/** The number of an exception and its causes that are logged. */
+const ERRORS_LOGGED_MAX = 5;
 const ASCII = /^[\0-\x7f]*$/;
 
 function isAscii(string) {
@@ -237,8 +239,16 @@ export function answer(call, failed = rejectionBytes) {
 /** Returns what an export must throw for an exception: the error of its result, or after logging, a value that traps. */
 export function failure(thrown, failed = rejectionBytes) {
   if (thrown instanceof Rejection) return failed(thrown);
-  const report = thrown instanceof Error ? `${thrown}\n${thrown.stack}` : `thrown: ${formatValue(thrown)}`;
-  for (const line of report.split("\n")) if (line.trim()) log("error", line);
+  // A set ends a cycle, and its iterator also visits the causes that are added on the way.
+  const errors = new Set([thrown]);
+  let prefix = thrown instanceof Error ? "" : "thrown: ";
+  for (const error of errors) {
+    const report = prefix + (error instanceof Error ? `${error}\n${error.stack}` : formatValue(error));
+    for (const line of report.split("\n")) if (line.trim()) log("error", line);
+    prefix = "caused by: ";
+    const causes = error instanceof Error ? [error.cause].concat(error instanceof AggregateError ? error.errors : []) : [];
+    for (const cause of causes) if (cause !== undefined && errors.size < ERRORS_LOGGED_MAX) errors.add(cause);
+  }
   // The engine converts text, bytes and errors to the error of a result. A number traps.
   return 0;
 }

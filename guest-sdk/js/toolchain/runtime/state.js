@@ -18,6 +18,9 @@ Object.defineProperty(globalThis, "$quorateCallState", {
   },
 });
 
+// The engine's version counts from a moment during the build, which would differ between builds.
+Object.assign(globalThis, { performance: { now: () => Date.now(), timeOrigin: 0 } });
+
 export function resetCallStates() {
   for (let i = 0; i < callStates.length; i++) for (const key in callStates[i]) callStates[i][key] = undefined;
 }

@@ -11,7 +11,7 @@ use std::{
 #[derive(Clone, Debug, Default)]
 pub struct MemoryLog {
     lines: Arc<Mutex<Vec<LogLine>>>,
-    last_trap: Arc<LastTrap>,
+    pub(crate) last_trap: Arc<LastTrap>,
 }
 
 impl MemoryLog {

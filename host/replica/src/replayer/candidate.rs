@@ -35,7 +35,10 @@ impl Replayer {
         self.replica.wake()?;
         match self.replica.activate_in_place(plugin)? {
             None => Ok(()),
-            Some(cause) => Err(ReplayFault::Migration { index: self.applied().index, cause }),
+            Some(cause) => Err(ReplayFault::Migration {
+                index: self.applied().index,
+                cause: self.logs.last_trap.explain(cause),
+            }),
         }
     }
 }

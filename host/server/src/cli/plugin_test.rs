@@ -114,9 +114,17 @@ fn test(
     let (Summary { cases, steps, fuel }, slices) = outcome.map_err(|failures| {
         let all: Vec<String> = failures.iter().map(ToString::to_string).collect();
         let message = format!("{} of {} cases failed:\n{}", all.len(), script.cases.len(), all.join("\n"));
-        Failure::new(reason::PLUGIN_TEST_FAILED, message).remedy("fix the plugin or the script")
+        test_failure(message, "fix the plugin or the script")
     })?;
     Ok(TestReport { file: arguments.file.clone(), cases, steps, fuel, slices, logs })
+}
+
+/// A trap tells how to raise a limit on a cluster, which has no effect here.
+pub(super) fn test_failure(message: String, remedy: &str) -> Failure {
+    let limits =
+        "; to raise a limit in a local run, set `limits` for the group in the script or the application file";
+    let remedy = format!("{remedy}{}", if message.contains("--limit ") { limits } else { "" });
+    Failure::new(reason::PLUGIN_TEST_FAILED, message).remedy(remedy)
 }
 
 pub(super) fn compile(engine: &Engine, bytes: &[u8]) -> Result<PluginUnderTest, Failure> {

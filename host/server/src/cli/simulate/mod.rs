@@ -98,7 +98,7 @@ pub(super) fn run(arguments: &SimulateArguments, output: Output) -> Result<(), F
     report.script = saved.is_ok().then(|| out.display().to_string());
     output.print(&report)?;
     let message = format!("seed {}: {}", failure.seed, printable_lines(&failure.violation.message));
-    Err(Failure::new(reason::PLUGIN_TEST_FAILED, message).remedy(remedy))
+    Err(super::plugin_test::test_failure(message, &remedy))
 }
 
 fn simulate(

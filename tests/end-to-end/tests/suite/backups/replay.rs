@@ -109,6 +109,14 @@ async fn failures_of_snapshots_and_slices_are_explained_by_the_node_and_the_repl
     fixture.fails("group snapshot test/saves", "SNAPSHOT_FAILED");
     shows("group logs test/saves --traps", &["save: ", "--limit fuel_per_snapshot="]).await;
     shows("replay ARCHIVE test/saves", &["\n  failed: ", "\n    at ", "\n    in save"]).await;
+    let last = index(&fixture.json("submit test/saves 'add a 1'"));
+    let switch = format!("replay ARCHIVE test/saves --from {last} --plugin ledger.wasm");
+    fs::copy(component("ledger-memory"), fixture.path("ledger.wasm")).expect("the plugin is built");
+    wait::until("the switch traps", async || {
+        let error = fixture.run(&switch).stderr;
+        if error.contains("in save: ") { Ok(()) } else { Err(error) }
+    })
+    .await;
 
     let ranges = fixture.json("group ranges test/trap");
     let range = ranges["ranges"][0]["name"].as_str().expect("a range");

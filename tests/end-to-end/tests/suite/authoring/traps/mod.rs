@@ -205,6 +205,7 @@ fn traps_and_profiles_in_typescript() {
     project.assert_traps(&[
         ("spin", &[OUT_OF_FUEL, &forever, &project.frame("<anonymous>", "spin"), ONE_READ]),
         ("crash", &[&project.frame("explode", "explode")]),
+        ("chatter", &["log_lines_per_command_max", "Error: offset 0 /", "caused by: RangeError: inner"]),
         ("recurse", &[RECURSION, &project.frame("deeper", "deeper")]),
         ("hoard", &[OUT_OF_MEMORY, &project.frame("<anonymous>", "hoard")]),
         ("wait", &[WAITING, &project.frame("<anonymous>", "wait")]),
@@ -213,7 +214,7 @@ fn traps_and_profiles_in_typescript() {
     project.write("later.toml", &case("later", "{ run-ms = 1000 }"));
     assert_contains(
         &project.run("plugin test mishaps.wasm later.toml", 1).stderr,
-        &[&forever, "in method expire"],
+        &[&forever, "in method expire", "in a local run, set"],
     );
 }
 

@@ -208,6 +208,10 @@ export default machine({ tables: { counters: table(z.string(), z.int()) } })
     forever("tea"); // spin
   })
   .command("crash", {}, () => explode())
+  .command("chatter", {}, () => {
+    for (let line = 0; line < 100; line++) console.log(line);
+    throw new Error(`offset ${performance.now() - Date.now()}`, { cause: new AggregateError([new RangeError("inner")]) });
+  })
   .command("recurse", {}, () => void deeper(0))
   .command("hoard", {}, () => void new ArrayBuffer(1 << 30)) // hoard
   .command("wait", {}, () => {
