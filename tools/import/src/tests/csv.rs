@@ -122,7 +122,7 @@ fn numbers_are_exact_or_refused() {
         (&flat(), ";", "weight", "1,500E-03", "0.0015"),
         (&flat(), ",", "weight", "1e999", "number out of range"),
         (&flat(), ",", "status", " Open", r#""open""#),
-        (&flat(), ",", "status", "lost", r#"line 2, status: is "lost", not"#),
+        (&flat(), ",", "status", "lost", r#"line 2, status: is "lost", which is none of open, closed"#),
         (&flat(), ",", "tags", r#"{"a": 1}"#, r#"{"a":1}"#),
         (&flat(), ",", "tags", "a=1", "must be JSON"),
     ] {
@@ -242,7 +242,7 @@ fn dry_run_finds_conflicts_between_lines() {
     let duplicate = "line 6, code: line 2 has the same values in the unique index byCode";
     assert_start(
         &rows(&dry_run, input),
-        &["[", "[", "[", "line 5, key: line 2 has the same key", duplicate, "["],
+        &["[", "[", "[", "line 5, id: line 2 has the same key", duplicate, "["],
     );
     let replacing = rows(&Options { replace: true, ..dry_run }, input.replace("1,x,b,1,1,d", "1,x,b,1,1,c"));
     assert_start(&replacing, &["[", "[", "[", "[", duplicate, "["]);
@@ -268,9 +268,8 @@ fn later_header_is_skipped_in_any_spelling_and_refused_with_other_columns() {
 }
 
 #[test]
-fn offset_may_follow_a_space_and_a_bad_enum_lists_its_values() {
-    let file =
-        "id,city,customerName,total,paid,at,status\n1,a,b,1,t,2026-03-04 13:05:00 +02:00,\n2,a,b,1,t,,held";
+fn offset_may_follow_a_space() {
+    let file = "id,city,customerName,total,paid,at\n1,a,b,1,t,2026-03-04 13:05:00 +02:00";
     let rows = rows(&flat(), file);
-    assert!(rows[0].contains("2026-03-04T11:05:00") && rows[1].ends_with("none of open, closed"), "{rows:?}");
+    assert!(rows[0].contains("2026-03-04T11:05:00"), "{rows:?}");
 }

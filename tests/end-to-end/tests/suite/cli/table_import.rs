@@ -2,7 +2,7 @@
 
 use crate::api::retained_events::assert_fails;
 use quorate_end_to_end::{BackgroundProcess, Cluster, Output, Settings, binary, quorate_in, wait};
-use quorate_guests::typed_store::editor;
+use quorate_guests::typed_store::described_editor;
 use quorate_proto::reason;
 use serde_json::{Value, json};
 use std::{fs, process::Command};
@@ -148,7 +148,12 @@ async fn import_fails_if_its_group_is_replaced_or_upgraded_halfway() {
     let cluster = start(1).await;
     let create = "group create test/copy --plugin test/probe-rust@1";
     json(&cluster, create);
-    cluster.upload_bytes(1, "test/probe-rust@2", &editor()).await.expect("it is valid");
+    let mut next: Value = serde_json::from_str(include_str!("../../../../typed/probe.json")).expect("JSON");
+    next["tables"] = json!({"orders": next["tables"]["orders"]});
+    cluster
+        .upload_bytes(1, "test/probe-rust@2", &described_editor(1, &next.to_string()))
+        .await
+        .expect("it is valid");
     let value = json!({"value": "x".repeat(600_000)});
     let row = |id| format!("{}\n", json!({"routing_key": "r", "key": ["k", id], "value": value}));
     // The first 14 rows fill a chunk. The next one is unfinished until the input ends, and then bad, so it is never sent.

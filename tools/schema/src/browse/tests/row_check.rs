@@ -142,7 +142,7 @@ fn field_that_a_migration_erases_from_all_rows_is_reported() {
     };
     let stored = group([FLOOR, r#"{"note":"x","tier":1}"#, r#"{"note":"y"}"#]);
     for (migrated, expected) in [
-        (["{}"; 3], r#"row.note of "b" x2 also erased: row.tier row.lines[].floor"#),
+        ([r#"{"lines":["a"]}"#; 3], r#"row.note of "b" x2 also erased: row.tier row.lines[].floor"#),
         ([FLOOR, r#"{"tier":1}"#, "{}"], r#"row.note of "b" x2"#),
         ([FLOOR, r#"{"note":"x","tier":0}"#, "{}"], r#"row.tier of "b" x1"#),
         ([r#"{"lines":["a",{}]}"#, r#"{"note":"x","tier":1}"#, "{}"], r#"row.lines[].floor of "a" x1"#),
