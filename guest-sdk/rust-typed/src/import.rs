@@ -87,6 +87,6 @@ pub(crate) fn store_row<K: Key + AsKey<K>, V: Data>(
 /// Compares values rather than text, because an earlier version may have written the stored row.
 fn is_same<V: Data>(stored: &[u8], row: &V) -> bool {
     compact::write(row).is_some_and(|json| json == stored)
-        || (wire::parse(stored).and_then(|json| decode::lenient::<V>(&json)))
+        || (wire::parse(stored).and_then(|json| decode::row::<V>(&json)))
             .is_ok_and(|old| wire::encode(&old, "row") == wire::encode(row, "row"))
 }

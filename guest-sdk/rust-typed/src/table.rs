@@ -117,7 +117,7 @@ pub(crate) fn read_key<K: Key>(table: &str, encoded_key: &[u8]) -> K {
 
 pub(crate) fn read<K: Key, V: DeserializeOwned>(table: &str, encoded_key: &[u8], row: &[u8]) -> (K, V) {
     let key = read_key(table, encoded_key);
-    match compact::read(row).map_or_else(|| wire::parse(row).and_then(|json| decode::lenient(&json)), Ok) {
+    match compact::read(row).map_or_else(|| wire::parse(row).and_then(|json| decode::row(&json)), Ok) {
         Ok(row) => (key, row),
         Err(error) => panic!("the row {key:?} in table {table} does not fit its type ({error}); {REMEDY}"),
     }

@@ -17,7 +17,7 @@ thread_local! {
     static HAS_DECLINED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Like `decode::lenient` of `wire::parse`.
+/// Like `decode::row` of `wire::parse`.
 pub(crate) fn read<T: DeserializeOwned>(json: &[u8]) -> Option<T> {
     let mut reader = reader::Reader::new(json)?;
     HAS_DECLINED.set(false);

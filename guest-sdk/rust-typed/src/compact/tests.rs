@@ -281,7 +281,7 @@ fn read_values_are_those_of_the_general_path() {
         TYPE.set(if random.below(8) == 0 { random.node(1) } else { node });
         for accepted in &mut accepted {
             if let Some(value) = super::read::<Typed>(&row) {
-                let general = wire::parse(&row).and_then(|json| decode::lenient(&json));
+                let general = wire::parse(&row).and_then(|json| decode::row(&json));
                 assert_eq!(
                     Some(value),
                     general.ok(),

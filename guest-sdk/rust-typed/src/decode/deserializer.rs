@@ -17,17 +17,22 @@ type StructInfo = (&'static str, Names);
 #[derive(Default)]
 pub(super) struct State {
     is_strict: bool,
+    is_row: bool,
     /// Whether serde has read a value without specifying its type, and so may have buffered it. Strict
     /// decoding then also checks the input against the schema.
     pub(super) has_buffered: Cell<bool>,
     not_nullable: RefCell<Vec<(Option<StructInfo>, String)>>,
-    /// The structs that have refused a field that they lack, as with `deny_unknown_fields`.
+    /// The structs in a row that have refused a field that they lack, as with `deny_unknown_fields`.
     closed_structs: RefCell<Vec<StructInfo>>,
 }
 
 impl State {
     pub(super) fn strict() -> Self {
         Self { is_strict: true, ..Self::default() }
+    }
+
+    pub(super) fn row() -> Self {
+        Self { is_row: true, ..Self::default() }
     }
 
     /// Returns the number of refusals that another attempt would avoid.
@@ -187,7 +192,8 @@ impl Fields<'_> {
     }
 
     fn record_key_failure(&self, error: ValidationError) -> ValidationError {
-        let closed = self.struct_info.filter(|(_, known)| !known.contains(&self.name));
+        let closed =
+            self.struct_info.filter(|(_, known)| self.current.state.is_row && !known.contains(&self.name));
         self.current.state.closed_structs.borrow_mut().extend(closed);
         if error.path.is_empty() { error.at(self.name) } else { error }
     }

@@ -36,7 +36,12 @@ pub(crate) fn strict<T: Data>(json: &Value) -> Result<T, ValidationError> {
     result
 }
 
-/// Decodes stored data, in which unknown fields are ignored.
+/// Decodes a stored row, whose removed fields are ignored even if its type denies unknown ones.
+pub(crate) fn row<T: DeserializeOwned>(json: &Value) -> Result<T, ValidationError> {
+    decode(json, &State::row())
+}
+
+/// Decodes other data, in which the type decides about unknown fields.
 pub(crate) fn lenient<T: DeserializeOwned>(json: &Value) -> Result<T, ValidationError> {
     decode(json, &State::default())
 }
@@ -45,7 +50,7 @@ pub(crate) fn lenient<T: DeserializeOwned>(json: &Value) -> Result<T, Validation
 ///
 /// serde does not reveal which fields have a default. So if a field refuses `null`, decoding restarts with
 /// its nulls treated as absent. That happens at most once for each field of a type. In the same way, a struct
-/// that refuses an unknown field of stored data is no longer shown any.
+/// that refuses an unknown field of a row is no longer shown any.
 fn decode<T: DeserializeOwned>(json: &Value, state: &State) -> Result<T, ValidationError> {
     loop {
         let known = state.refusals();
