@@ -32,7 +32,8 @@ impl CallLog {
         // A group without any log lines must not show them in traps either.
         if level >= LogLevel::Warn && !self.lines.is_empty() {
             if self.last_errors.len() == LAST_ERRORS_MAX {
-                self.last_errors.pop_front();
+                // JavaScript and Go log an error before its stack, and Python after it.
+                self.last_errors.remove(LAST_ERRORS_MAX / 2);
             }
             self.last_errors.push_back(line());
         }
@@ -53,14 +54,13 @@ impl CallLog {
         }
     }
 
-    /// Takes the lines at the end of a call, including incomplete ones.
-    pub(crate) fn take(&mut self, limits: &GroupLimits) -> Vec<LogLine> {
+    /// Completes the last lines at the end of a call.
+    pub(crate) fn flush(&mut self, limits: &GroupLimits) {
         for level in [LogLevel::Info, LogLevel::Warn] {
             if !self.buffer(level).is_empty() {
                 self.end_line(level, limits);
             }
         }
-        mem::take(&mut self.lines)
     }
 
     pub(crate) fn clear(&mut self) {

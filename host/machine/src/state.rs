@@ -229,7 +229,8 @@ impl HostState {
 
     /// Takes the log lines of the current call, including incomplete lines of output.
     pub(crate) fn take_logs(&mut self) -> Vec<LogLine> {
-        self.log.take(&self.limits)
+        self.log.flush(&self.limits);
+        std::mem::take(&mut self.log.lines)
     }
 
     /// Whether the plugin caused the call to fail: a host function trapped, or a growth request was denied.

@@ -163,7 +163,9 @@ impl WasmInstance {
             Err(error) => {
                 let mut trap = classify(&error, store.data_mut(), options.watchdog)?;
                 CallTrace::end(store, self.fuel_used, Some(&error));
-                let advice = advice::for_trap(&trap, &error, self.sandbox.store.data(), options.fuel);
+                let state = self.sandbox.store.data_mut();
+                state.log.flush(&state.limits);
+                let advice = advice::for_trap(&trap, &error, state, options.fuel);
                 self.logged_trap = options.replicated_name().map(|call| {
                     (call, Trap { kind: trap.kind, message: format!("{}{advice}", trap.message) })
                 });
