@@ -8,7 +8,7 @@ use crate::{
     records::{CLOSE_QUOTE, Record, Records},
 };
 use quorate_schema::naming::{printable, quoted};
-use std::{collections::BTreeSet, io::BufRead};
+use std::io::BufRead;
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The number of rows in which the header is sought, because a title may precede it.
@@ -65,7 +65,7 @@ pub(crate) fn read(
             .map_err(|message| Problem::new(name(column.index), message))
         })
     };
-    let mut records = Records::new(input, separator);
+    let (mut records, keys) = (Records::new(input, separator), columns::key_names(options));
     while let Some(Record { line, cells: record, quoted, has_stray_quote }) = records.next()? {
         let filled = record.iter().filter(|cell| !is_blank(cell)).count();
         if line < header_line && filled >= named {
@@ -74,7 +74,7 @@ pub(crate) fn read(
             );
             return Err(InputError::new(cause, "check --key-column, or remove the lines above the header"));
         }
-        if line <= header_line || filled == 0 || repeats_header(&record, &names[..named], line)? {
+        if line <= header_line || filled == 0 || repeats_header(&record, &names[..named], &keys, line)? {
             continue;
         }
         let stray = || {
@@ -106,16 +106,15 @@ fn is_blank(cell: &[u8]) -> bool {
 }
 
 /// Concatenated files repeat the header. Fails if its columns differ, because the later rows would be misread.
-fn repeats_header(record: &[&[u8]], header: &[&str], line: u64) -> Result<bool, InputError> {
+fn repeats_header(record: &[&[u8]], header: &[&str], keys: &[&str], line: u64) -> Result<bool, InputError> {
     let is_named = |cell: &[u8], name: &str| {
         str::from_utf8(cell).is_ok_and(|cell| columns::letters(cell).eq(columns::letters(name)))
     };
-    let is_name = |cell: &&[u8]| !is_blank(cell) && header.iter().any(|name| is_named(cell, name));
-    // One of the first two cells decides for almost every row.
-    if !record.iter().take(2).any(is_name) {
+    let has = |name: &str| record.iter().any(|cell| !is_blank(cell) && is_named(cell, name));
+    if !keys.iter().all(|key| has(key)) {
         return Ok(false);
     }
-    let known = record.iter().copied().filter(is_name).collect::<BTreeSet<_>>().len();
+    let known = header.iter().filter(|name| has(name)).count();
     if known < 2 || 2 * known <= header.len() {
         return Ok(false);
     }

@@ -117,13 +117,17 @@ impl Lines<'_> {
     fn columns(&self, names: &[String], values: &[&str]) -> Result<Columns, Problem> {
         let names: Vec<_> = names.iter().map(String::as_str).collect();
         let record = self.target.description.record(&self.target.table.row);
-        let is_flat_field = |name: &&str| {
-            !EXPORTED_MEMBERS.contains(name)
-                && record.is_some_and(|record| record.fields.iter().any(|field| is_named(name, &field.name)))
+        let is_field = |name: &str| {
+            record.is_some_and(|record| record.fields.iter().any(|field| is_named(name, &field.name)))
+        };
+        // An export has the whole record in `value`.
+        let is_flat = |(name, json): (&&str, &&str)| {
+            is_field(name)
+                && (!EXPORTED_MEMBERS.contains(name) || (*name == "value" && !json.starts_with('{')))
         };
         let is_export = self.options.key_columns.is_empty()
             && names.contains(&"value")
-            && !names.iter().any(is_flat_field);
+            && !names.iter().zip(values).any(is_flat);
         if is_export && let Some(index) = names.iter().position(|name| *name == "error") {
             let error = serde_json::from_str::<String>(values[index]).unwrap_or_default();
             return Err(Problem::new(

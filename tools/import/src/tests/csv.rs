@@ -260,7 +260,7 @@ fn later_header_is_skipped_in_any_spelling_and_refused_with_other_columns() {
     let file =
         |header: &str| format!("id,city,customerName,total,paid\n1,bonn,city,1,t\n{header}\n2,ulm,id,2,f\n");
     assert_eq!(rows(&flat(), file("ID,City,Customer Name,Total,Paid,")), rows(&flat(), file("")));
-    assert_start(&rows(&flat(), file("")), &["[", "["]);
+    assert_start(&rows(&flat(), file("3,city,customerName,total,paid")), &["[", "line 3, total: is", "["]);
     for header in ["id,customerName,city,total,paid", "id,city,customerName,total", "note,id,city,total,paid"]
     {
         assert_refused(&flat(), file(header), "line 3 is a header with other columns");

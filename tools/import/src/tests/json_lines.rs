@@ -165,4 +165,5 @@ fn flat_object_may_have_a_field_named_value() {
     let exported = read(json!({"key": "a", "value": {"unit": "mg", "value": "5"}}));
     assert_start(&exported, &["["]);
     assert_eq!(read(json!({"key": "a", "value": "5", "unit": "mg"})), exported);
+    assert_eq!(read(json!({"key": "a", "value": "5"})), [r#"["","a",{"value":"5"}]"#]);
 }
