@@ -14,6 +14,7 @@ use crate::{Description, Field, Shape, Table, Type, fit::field_path};
 use serde_json::Value;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     mem::discriminant,
 };
 
@@ -33,8 +34,8 @@ pub(super) struct Erased<'a> {
     /// The field's type, unless it has changed. A zero could then be a converted value.
     shape: Option<&'a Shape>,
     migrated: Migrated,
-    /// The first stored value, and whether there has been another.
-    stored: Option<(Value, bool)>,
+    /// The hash of the first stored value, and whether there has been another.
+    stored: Option<(u64, bool)>,
     /// The number of rows that had it before the migration.
     pub(super) rows: u64,
     /// The name of the first of them.
@@ -45,8 +46,12 @@ pub(super) struct Erased<'a> {
 #[derive(PartialEq)]
 enum Migrated {
     Unknown,
-    Blank,
-    Constant(Value),
+    /// Nothing, the default, or a zero.
+    Blank {
+        has_zero: bool,
+    },
+    /// A value with this hash.
+    Constant(u64),
 }
 
 /// Leads from a value to some of its parts.
@@ -125,9 +130,9 @@ impl<'a> ErasedFields<'a> {
     }
 
     /// Returns the fields that had values, outermost first, except the parts of such a field.
-    pub(super) fn erased(&self) -> Vec<&Erased<'a>> {
+    pub(super) fn erased(&self, deleted_rows: u64) -> Vec<&Erased<'a>> {
         let mut found: Vec<&Erased<'a>> = Vec::new();
-        for erased in self.unseen.iter().filter(|erased| erased.is_proved()) {
+        for erased in self.unseen.iter().filter(|erased| erased.is_proved(deleted_rows)) {
             if !found.iter().any(|outer| erased.steps.starts_with(&outer.steps)) {
                 found.push(erased);
             }
@@ -137,44 +142,52 @@ impl<'a> ErasedFields<'a> {
 }
 
 impl Erased<'_> {
-    fn is_blank(&self, value: &Value) -> bool {
-        value.is_null()
-            || Some(value) == self.field.default.as_ref()
-            || self.shape.is_some_and(|shape| is_zero(shape, value))
+    fn is_unset(&self, value: &Value) -> bool {
+        value.is_null() || Some(value) == self.field.default.as_ref()
+    }
+
+    fn is_zero(&self, value: &Value) -> bool {
+        self.shape.is_some_and(|shape| is_zero(shape, value))
     }
 
     fn is_kept_in(&mut self, row: &Value, steps_left: &mut usize) -> Option<bool> {
-        let may_hide_default = self.field.optional && self.field.default.is_none();
+        let may_hide_default = self.field.optional && self.field.default.is_none() && self.shape.is_some();
         for value in values_at(row, &self.steps, steps_left)? {
-            match &self.migrated {
-                Migrated::Unknown | Migrated::Blank if self.is_blank(value) => {
-                    self.migrated = Migrated::Blank;
+            let (is_zero, is_constant) = (self.is_zero(value), may_hide_default && !value.is_object());
+            self.migrated = match self.migrated {
+                Migrated::Unknown | Migrated::Blank { .. } if is_zero || self.is_unset(value) => {
+                    Migrated::Blank {
+                        has_zero: is_zero || self.migrated == Migrated::Blank { has_zero: true },
+                    }
                 }
-                Migrated::Unknown if may_hide_default && !value.is_object() => {
-                    self.migrated = Migrated::Constant(value.clone());
-                }
-                Migrated::Constant(constant) if constant == value => {}
+                Migrated::Unknown if is_constant => Migrated::Constant(hash(value)),
+                Migrated::Constant(constant) if constant == hash(value) => continue,
                 _ => return Some(true),
-            }
+            };
         }
         Some(false)
     }
 
     fn is_lost_from(&mut self, row: &Value, steps_left: &mut usize) -> Option<bool> {
-        let values = values_at(row, &self.steps, steps_left)?;
-        let Migrated::Constant(constant) = &self.migrated else {
-            return Some(values.iter().any(|value| !self.is_blank(value)));
+        let mut values = values_at(row, &self.steps, steps_left)?;
+        values.retain(|value| !self.is_unset(value));
+        let Migrated::Constant(constant) = self.migrated else {
+            let keeps_zero = self.migrated != Migrated::Blank { has_zero: false };
+            return Some(values.iter().any(|value| !(keeps_zero && self.is_zero(value))));
         };
-        for &value in &values {
-            let (first, varies) = self.stored.get_or_insert_with(|| (value.clone(), false));
-            *varies |= first != value;
+        let mut is_lost = false;
+        for value in values.into_iter().map(hash) {
+            let (first, varies) = self.stored.get_or_insert((value, false));
+            *varies |= *first != value;
+            is_lost |= value != constant;
         }
-        Some(values.iter().any(|value| !value.is_null() && *value != constant))
+        Some(is_lost)
     }
 
-    /// If all stored rows agree, another value in all migrated ones is an ordinary conversion.
-    fn is_proved(&self) -> bool {
-        self.rows > 0 && self.stored.as_ref().is_none_or(|(_, varies)| *varies)
+    /// The values may have gone with the deleted rows. And if all stored rows agree, another value in all migrated ones
+    /// is an ordinary conversion.
+    fn is_proved(&self, deleted_rows: u64) -> bool {
+        self.rows > deleted_rows && self.stored.is_none_or(|(_, varies)| varies)
     }
 
     /// Returns a path such as `.lines[].note`.
@@ -204,7 +217,10 @@ fn parts<'a>(
         };
         match &ty.shape {
             Shape::Nullable(inner) => types.push(inner),
-            Shape::Union(members) => types.extend(members),
+            Shape::Union(members) => {
+                types.extend(members.iter().take(room));
+                *parts_left = room.saturating_sub(members.len());
+            }
             Shape::List(item) | Shape::Map(item) => add(Step::Items, &**item, None),
             Shape::Tuple(items) => items.iter().take(room).for_each(|item| add(Step::Items, item, None)),
             Shape::Record(id) => {
@@ -216,6 +232,10 @@ fn parts<'a>(
         }
     }
     parts
+}
+
+fn hash(value: &Value) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
 }
 
 fn only_shape<'a>(types: &[&'a Type]) -> Option<&'a Shape> {

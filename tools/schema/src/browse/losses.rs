@@ -93,7 +93,7 @@ impl<'a> Succession<'a> {
             let (rows, row) = (self.stored_rows, self.first_stored_row.clone());
             return Some(RowProblem { kind, table, rows, row, path: String::new(), message });
         }
-        let mut fields = self.fields.erased();
+        let mut fields = self.fields.erased(self.stored_rows.saturating_sub(self.migrated_rows));
         fields.retain(|field| !successors.iter().any(|other| other.fields.keeps(field)));
         let (erased, others) = fields.split_first()?;
         let others = list_others("also erased", others.iter().map(|other| format!("row{}", other.path())));

@@ -316,12 +316,15 @@ fn field_that_a_migration_resets_in_all_rows_is_reported() {
             .for_each(|(key, f)| put(&mut group, "", "t", key, &format!(r#"{{"f":{f}}}"#)));
         group
     };
+    let flag = json!({"type": "boolean", "default": true});
     let (x, y, empty, zero_time) = (r#""x""#, r#""y""#, r#""""#, r#""0001-01-01T00:00:00.000Z""#);
     for ([old, new], required, stored, migrated, expected) in [
         ([&text, &text], &["f"][..], [empty, x], [empty, empty], r#"row.f of "b" x1"#),
         ([&time, &time], &["f"], [r#""2026-01-01T00:00:00.000Z""#; 2], [zero_time; 2], r#"row.f of "a" x2"#),
         ([&text, &text], &[], [x, y], [x, x], r#"row.f of "b" x1"#),
+        ([&flag, &flag], &[], ["true", "false"], ["true"; 2], r#"row.f of "b" x1"#),
         // These are conversions.
+        ([&text, &text], &[], [x, "null"], [y, y], ""),
         ([&text, &json!({"type": "boolean"})], &["f"], [x, x], ["false"; 2], ""),
         ([&text, &text], &[], [x, x], [y, y], ""),
         ([&text, &text], &["f"], [x, y], [x, x], ""),
@@ -333,6 +336,19 @@ fn field_that_a_migration_resets_in_all_rows_is_reported() {
             "{stored:?} {migrated:?}"
         );
     }
+}
+
+#[test]
+fn value_that_goes_with_its_rows_is_not_reported() {
+    let old = description(
+        &json!({"t": table(&json!({"type": "object", "properties": {"gone": {"type": "boolean"}}}))}),
+    );
+    let (mut stored, mut migrated) = (Group::default(), Group::default());
+    put(&mut stored, "", "t", "a", r#"{"gone":true}"#);
+    for group in [&mut stored, &mut migrated] {
+        put(group, "", "t", "b", r#"{"gone":false}"#);
+    }
+    assert_eq!(losses((&old, &stored), (&Description { state_version: 1, ..old.clone() }, &migrated)), "");
 }
 
 #[test]
