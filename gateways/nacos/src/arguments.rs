@@ -2,15 +2,15 @@
 
 use crate::callers::Secret;
 use crate::dns;
+use crate::http::HttpOptions;
 use crate::network::Network;
 use crate::nodes::Nodes;
 use crate::partitioning::{GROUPS_MAX, Partitioning};
 use crate::shell::ShellCommand;
 use crate::text_file;
-use clap::{Args, Parser, Subcommand, value_parser};
+use clap::{Parser, Subcommand, value_parser};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use std::{env, fs, io};
 
 const SERVER_VARIABLE: &str = "QUORATE_SERVER";
@@ -23,9 +23,8 @@ const DEFAULT_CONNECTIONS: u32 = 10_000;
 const CONNECTIONS_MAX: u32 = 1_000_000;
 /// The default idle timeout of HTTP connections. It exceeds the 60 seconds for which load balancers commonly
 /// keep an idle connection.
-const DEFAULT_IDLE_TIMEOUT_S: u64 = 120;
 const HOST_NAME_BYTES_MAX: usize = 253;
-const DURATION_S_MAX: u64 = 86_400;
+const SHUTDOWN_DELAY_S_MAX: u64 = 86_400;
 /// Quotation marks that may surround a token copied from a script or an email.
 const QUOTES: [char; 7] = ['"', '\'', '\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}'];
 
@@ -79,7 +78,7 @@ pub(crate) struct Arguments {
     #[command(flatten)]
     pub(crate) dns: dns::Options,
     /// How long to keep serving after SIGTERM while reporting "not ready", so that load balancers can react.
-    #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = value_parser!(u64).range(..=DURATION_S_MAX))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = value_parser!(u64).range(..=SHUTDOWN_DELAY_S_MAX))]
     pub(crate) shutdown_delay: u64,
     /// Stop when standard input closes, for example because the parent process has exited.
     #[arg(long)]
@@ -87,28 +86,6 @@ pub(crate) struct Arguments {
     /// Log filter: a level, or levels per module.
     #[arg(long, global = true, value_name = "FILTER", default_value = "info")]
     pub(crate) log: String,
-}
-
-/// Options of the HTTP server.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct HttpOptions {
-    /// Close an HTTP connection that sends no request for this long. Set it above the load balancer's idle timeout.
-    #[arg(long, value_name = "SECONDS", default_value_t = DEFAULT_IDLE_TIMEOUT_S)]
-    #[arg(value_parser = value_parser!(u64).range(1..=DURATION_S_MAX))]
-    idle_timeout: u64,
-    /// Web origins whose pages may call the gateway, separated by commas, such as `https://admin.example.com`.
-    #[arg(long, value_name = "ORIGINS", value_delimiter = ',')]
-    pub(crate) allow_origin: Vec<String>,
-    /// Accept only these DNS names in the Host header, separated by commas. IP addresses and localhost are always
-    /// accepted. [default: any name]
-    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
-    pub(crate) allow_host: Vec<String>,
-}
-
-impl HttpOptions {
-    pub(crate) fn idle_timeout(&self) -> Duration {
-        Duration::from_secs(self.idle_timeout)
-    }
 }
 
 /// An error in an argument, or in a file or environment variable that it refers to.

@@ -4,6 +4,7 @@ use crate::refusal::{Refusal, RefusalKind};
 use nacos_rules::naming::{Instance, ServiceName};
 use nacos_rules::{DEFAULT_CLUSTER, DEFAULT_GROUP, DEFAULT_NAMESPACE};
 use quorate_client::mask_tokens;
+use quorate_nacos_decisions::heartbeats::heartbeat_interval_ms;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -17,7 +18,6 @@ pub(crate) const COUNT_MAX: usize = 0x7fff_ffff;
 /// The metadata key that stores a client's own instance ID. The ID is not a field of `Instance`, because
 /// released plugins and gateways would reject a new field.
 pub(crate) const INSTANCE_ID_KEY: &str = "preserved.instance.id";
-pub(crate) const DEFAULT_HEARTBEAT_INTERVAL_MS: u64 = 5_000;
 
 /// Typed accessors for the fields of a JSON object.
 #[derive(Clone, Copy, Debug)]
@@ -227,12 +227,6 @@ pub(crate) fn parse_instance(fields: Fields<'_>) -> Result<Instance, Refusal> {
     instance.check().map_err(|reason| RefusalKind::Invalid.with_message(reason))?;
     heartbeat_timeouts(&instance.metadata)?;
     Ok(instance)
-}
-
-/// Returns the heartbeat interval in an instance's metadata, or the default.
-pub(crate) fn heartbeat_interval_ms(metadata: &BTreeMap<String, String>) -> u64 {
-    let interval = metadata.get("preserved.heart.beat.interval");
-    interval.and_then(|text| text.parse().ok()).unwrap_or(DEFAULT_HEARTBEAT_INTERVAL_MS)
 }
 
 /// Returns the seconds without a heartbeat after which an instance becomes unhealthy, and after which it is

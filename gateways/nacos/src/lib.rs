@@ -13,6 +13,7 @@ mod configs;
 mod connection_limit;
 mod connections;
 mod dns;
+mod environment;
 mod fields;
 mod gateway;
 mod grpc;

@@ -12,10 +12,13 @@ pub(crate) struct Nodes {
 
 impl Nodes {
     /// Creates a separate client, which connects on first use.
-    pub(crate) fn client(&self) -> Result<Client, ClientError> {
+    pub(crate) fn client(&self, token: Option<&str>) -> Result<Client, ClientError> {
         let client = Client::lazy(&self.addresses, ClientConfig::default())?;
         if let Some(ca_certificates) = &self.ca_certificates {
             client.replace_authorities(ca_certificates)?;
+        }
+        if let Some(token) = token {
+            client.replace_token(token)?;
         }
         Ok(client)
     }

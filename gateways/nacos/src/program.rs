@@ -1,6 +1,7 @@
 //! Implements the entry point of `quorate-nacos`: logging, signals and subcommands.
 
 use crate::arguments::{Arguments, Command, read_password};
+use crate::callers::Secret;
 use crate::fields::contains_token;
 use crate::import::{ImportSummary, import};
 use crate::serve::serve;
@@ -41,7 +42,11 @@ pub fn main(release: &'static str) -> ExitCode {
     let colored = io::stderr().is_terminal();
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr).with_ansi(colored).init();
     if let Some(Command::Shell(command)) = &arguments.command {
-        return shell::main(&arguments, command.clone());
+        let connect = || {
+            let client = arguments.nodes()?.client(arguments.token()?.as_ref().map(Secret::reveal));
+            client.map_err(|error| format!("{error}; {}", error.cure).into())
+        };
+        return shell::execute(connect, &arguments.tenant, command.clone());
     }
     match run(&arguments) {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,10 +1,14 @@
 //! Defines the gateway's request errors, and maps them to the error codes of each Nacos protocol.
 
-use crate::upgrade;
 use nacos_rules::{config, naming};
-use quorate_client::mask_tokens;
-use quorate_client::{ClientError, reason};
+use quorate_client::{ClientError, mask_tokens, reason};
 use tonic::Code;
+
+pub(crate) const UPGRADE_REMEDY: &str =
+    "the group runs an earlier plugin version; run `quorate-nacos upgrade`";
+/// Parts of the messages with which earlier plugin versions refuse requests that the gateway has found valid.
+const OUTDATED_REFUSALS: [&str; 4] =
+    ["must not have", "characters; the most is 1024", "unknown variant `", "unknown field `"];
 
 /// An error returned to a Nacos client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -87,6 +91,22 @@ impl RefusalKind {
     }
 }
 
+/// Appends the remedy to a plugin's refusal if an upgrade would avoid it.
+pub(crate) fn add_upgrade_remedy(message: String) -> String {
+    if OUTDATED_REFUSALS.iter().any(|part| message.contains(part)) {
+        format!("{message}; {UPGRADE_REMEDY}")
+    } else {
+        message
+    }
+}
+
+impl Refusal {
+    /// Returns whether a request was refused because the group runs an earlier plugin version.
+    pub(crate) fn needs_upgrade(&self) -> bool {
+        self.message.contains(UPGRADE_REMEDY)
+    }
+}
+
 /// Returns whether the cluster refused a request as unauthenticated or unauthorized.
 pub(crate) fn is_auth_error(error: &ClientError) -> bool {
     matches!(error.code, Code::Unauthenticated | Code::PermissionDenied)
@@ -121,7 +141,7 @@ impl From<naming::Refused> for Refusal {
             | naming::Refusal::ServiceExists
             | naming::Refusal::ServiceInUse => RefusalKind::Invalid,
         };
-        kind.with_message(upgrade::add_remedy(refused.why))
+        kind.with_message(add_upgrade_remedy(refused.why))
     }
 }
 
@@ -136,6 +156,6 @@ impl From<config::Refused> for Refusal {
                 RefusalKind::Invalid
             }
         };
-        kind.with_message(upgrade::add_remedy(refused.why))
+        kind.with_message(add_upgrade_remedy(refused.why))
     }
 }

@@ -115,7 +115,8 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
     let http_listener = bind(arguments.listen).await?;
     let bind_others = async || {
         let grpc = bind(SocketAddr::new(arguments.listen.ip(), grpc_port)).await?;
-        Ok::<_, StartError>((grpc, dns::Server::bind(&arguments.dns).await?))
+        let dns = dns::Server::bind(&arguments.dns).await;
+        Ok::<_, StartError>((grpc, dns.map_err(|(address, error)| StartError::Listen { address, error })?))
     };
     let mut other_sockets = Some(bind_others().await?);
     let callers = Callers::new(arguments.nodes()?, arguments.token()?.as_ref())?;

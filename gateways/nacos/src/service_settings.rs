@@ -162,6 +162,14 @@ pub(crate) fn cluster_json(name: &str, settings: &ClusterSettings) -> Value {
     cluster
 }
 
+/// Checks the parameters of a request for a list of services.
+pub(crate) fn check_selector(fields: Fields<'_>) -> Result<(), Refusal> {
+    match parse_selector(fields) {
+        Ok(None) => Ok(()),
+        _ => Err(unsupported::refusal("selector", "selectors in service lists")),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,7 +1,7 @@
 //! Creates the tenant's `naming` and `config` groups, if no gateway has done so yet.
 
 use crate::partitioning::{DataKind, Partitioning};
-use crate::upgrade;
+use crate::refusal::UPGRADE_REMEDY;
 use crate::upstream::{is_outage, probe_query};
 use nacos_rules::config::{CONTENT_BYTES_MAX, LINE_BYTES_MAX};
 use quorate_client::{Client, ClientError, Consistency, CreateGroupRequest, Group, GroupLimits, reason};
@@ -121,7 +121,7 @@ async fn create_missing(
     let (partitioning, groups) = resolve_partitioning(client, tenant, wanted).await?;
     for kind in DataKind::ALL {
         for group in groups.iter().filter(|group| kind.is_outdated(tenant, group)) {
-            tracing::warn!(group = group.name, "{}", upgrade::REMEDY);
+            tracing::warn!(group = group.name, "{UPGRADE_REMEDY}");
         }
         let names = partitioning.partitions().map(|partition| partition.group_name(tenant, kind));
         let missing = names.filter(|name| !groups.iter().any(|existing| existing.name == *name));

@@ -2,7 +2,6 @@
 
 use crate::fields::Fields;
 use crate::refusal::{Refusal, RefusalKind};
-use crate::service_settings::parse_selector;
 
 const GRAY_RULES: &str = "gray rules other than beta and tag";
 const ZIP_FILES: &str = "zip import and export in this call";
@@ -52,14 +51,6 @@ pub(crate) fn check_aggregation(fields: Fields<'_>) -> Result<(), Refusal> {
         Ok(())
     } else {
         Err(refusal("aggregation", "listing only its own clients"))
-    }
-}
-
-/// Checks the parameters of a request for a list of services.
-pub(crate) fn check_selector(fields: Fields<'_>) -> Result<(), Refusal> {
-    match parse_selector(fields) {
-        Ok(None) => Ok(()),
-        _ => Err(refusal("selector", "selectors in service lists")),
     }
 }
 

@@ -3,15 +3,10 @@
 use crate::arguments::{ArgumentError, Arguments};
 use crate::callers::Callers;
 use crate::partitioning::{DataKind, Partitioning};
-use crate::refusal::Refusal;
 use quorate_client::{Client, ClientError};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-pub(crate) const REMEDY: &str = "the group runs an earlier plugin version; run `quorate-nacos upgrade`";
-/// Parts of the messages with which earlier plugin versions refuse requests that the gateway has found valid.
-const OUTDATED_REFUSALS: [&str; 4] =
-    ["must not have", "characters; the most is 1024", "unknown variant `", "unknown field `"];
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -26,20 +21,6 @@ pub(crate) enum UpgradeError {
     NoGroups(String),
     #[error("failed to upgrade {group}: {cause}; see `quorate group describe {group}`")]
     Failed { group: String, cause: String },
-}
-
-/// Appends the remedy to a plugin's refusal if an upgrade would avoid it.
-pub(crate) fn add_remedy(message: String) -> String {
-    if OUTDATED_REFUSALS.iter().any(|part| message.contains(part)) {
-        format!("{message}; {REMEDY}")
-    } else {
-        message
-    }
-}
-
-/// Returns whether a request was refused because the group runs an earlier plugin version.
-pub(crate) fn is_needed(refusal: &Refusal) -> bool {
-    refusal.message.contains(REMEDY)
 }
 
 /// Upgrades one group at a time. Groups that run a newer plugin, or one under another name, are left alone.

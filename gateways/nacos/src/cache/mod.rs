@@ -1,17 +1,14 @@
 //! Keeps the last known data for an outage, and saves it in `--cache-dir` for a restart.
 
 mod file;
-mod last_known;
 
-pub(crate) use last_known::{LastKnown, Origin, Saved, Weigh};
-
-use crate::callers::SavedCallers;
 use crate::configs::SavedConfigs;
 use crate::gateway::Gateway;
 use crate::log_throttle::LogThrottle;
-use crate::naming::SavedNaming;
 use crate::partitioning::Partitioning;
 use file::CacheFile;
+use quorate_nacos_decisions::services::SavedNaming;
+use quorate_nacos_decisions::verified::SavedCallers;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::sync::Arc;

@@ -2,28 +2,25 @@
 //! the cluster authorizes them. The gateway checks permissions itself where it answers from its cache or
 //! acts with its own token.
 
-mod identity;
 mod secret;
-mod verified;
 
-pub(crate) use identity::Identity;
-pub(crate) use secret::{Secret, SecretDigest};
-pub(crate) use verified::SavedCallers;
+pub(crate) use secret::Secret;
 
 use crate::connections::Connections;
-use crate::gateway::unix_ms;
+use crate::environment::unix_ms;
 use crate::guarded::Guarded;
 use crate::nodes::Nodes;
 use crate::refusal::{Refusal, RefusalKind, is_auth_error};
-use crate::upstream::{Group, Phase, is_outage};
+use crate::upstream::{Group, Identity, is_outage};
 use nacos_rules::config::By;
-use quorate_client::mask_tokens;
-use quorate_client::{Client, ClientError, Token};
+use quorate_client::{Client, ClientError, Token, mask_tokens};
+use quorate_nacos_decisions::availability::Phase;
+use quorate_nacos_decisions::token_digest::SecretDigest;
+use quorate_nacos_decisions::verified::{SavedCallers, Verified};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
-use verified::Verified;
 
 /// How often cached tokens are revalidated. As on a node, a revoked token must lose its open connections
 /// within five seconds.
@@ -72,13 +69,10 @@ impl Callers {
     /// Creates an empty cache for the cluster at `nodes`. `gateway_token` is the gateway's own token, if it
     /// has one.
     pub(crate) fn new(nodes: Nodes, gateway_token: Option<&Secret>) -> Result<Self, ClientError> {
-        let gateway_identity = Identity::new(nodes.client()?, None);
+        let gateway_identity = Identity::new(nodes.client(gateway_token.map(Secret::reveal))?, None);
         let anonymous = match gateway_token {
             None => gateway_identity.clone(),
-            Some(token) => {
-                gateway_identity.client().replace_token(token.reveal())?;
-                Identity::new(nodes.client()?, None)
-            }
+            Some(_) => Identity::new(nodes.client(None)?, None),
         };
         Ok(Self {
             nodes,
@@ -149,8 +143,7 @@ impl Callers {
                 "this gateway has not verified the token, or it has expired; retry when the cluster is available",
             ));
         }
-        let client = self.nodes.client()?;
-        client.replace_token(text)?;
+        let client = self.nodes.client(Some(text))?;
         let token = match self.describe(&client).await {
             Ok(token) => token.map(Verified::from),
             Err(error) if restored.is_some() && is_outage(&error) => restored,

@@ -1,15 +1,13 @@
 //! Keeps a copy of the configurations that clients use, and answers from it without a quorum.
 
-use super::versions::{Version, Versions, Wanted};
 use super::{Configs, ListenedConfig, parse_version};
-use crate::cache::{Origin, Saved};
-use crate::callers::Identity;
 use crate::refusal::Refusal;
-use crate::upgrade;
-use crate::upstream::{Read, parse_reply, unless_forbidden};
+use crate::upstream::{Identity, Read, parse_reply, unless_forbidden};
 use nacos_rules::config::{ConfigName, Query};
 use nacos_rules::gray::{Gray, Labels};
 use nacos_rules::limits::Limits;
+use quorate_nacos_decisions::last_known::{Origin, Saved};
+use quorate_nacos_decisions::versions::{Version, Versions, Wanted};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::mem;
@@ -82,7 +80,7 @@ impl Configs {
         let mut all = Vec::from_iter(parse_version(&reply)?);
         let grays: Vec<Gray> =
             match self.group.read(identity, &Query::Grays { config: config.clone() }, read).await {
-                Err(refusal) if upgrade::is_needed(&refusal) => Vec::new(),
+                Err(refusal) if refusal.needs_upgrade() => Vec::new(),
                 result => {
                     let (reply, Origin { applied, .. }) = result?;
                     origin.applied = origin.applied.min(applied);

@@ -1,9 +1,8 @@
 //! Reports which client received which version of a configuration, for the push traces.
 
 use super::Configs;
-use crate::gateway::unix_ms;
+use crate::environment::unix_ms;
 use crate::log_throttle::LogThrottle;
-use crate::upgrade;
 use nacos_rules::config::{Command, Head};
 use nacos_rules::listeners::Profile;
 use nacos_rules::pushes::{PUSHES_PER_REPORT_MAX, Push};
@@ -72,7 +71,7 @@ impl Configs {
             let report = Command::ReportPushes { gateway: address.to_owned(), pushes };
             if count > 0
                 && let Err(refusal) = self.submit_and_wait(&self.gateway_identity, &report, "", true).await
-                && !upgrade::is_needed(&refusal)
+                && !refusal.needs_upgrade()
                 && log_throttle.should_log()
             {
                 tracing::warn!("failed to report push traces: {refusal}");
@@ -86,18 +85,21 @@ impl Configs {
 
 #[cfg(test)]
 mod tests {
-    use super::super::versions::tests::version;
     use super::*;
+
+    fn head(revision: u64) -> Head {
+        let head = serde_json::json!({
+            "config": { "data_id": "a" }, "id": 1, "md5": "", "bytes": 0,
+            "created_ms": 0, "modified_ms": 0, "revision": revision,
+        });
+        serde_json::from_value(head).unwrap()
+    }
 
     #[test]
     fn only_the_first_delivery_of_a_version_to_a_client_is_reported() {
         let mut deliveries = Deliveries::default();
         for (revision, app, at_ms) in [(1, "a", 10), (1, "a", 11), (1, "b", 12), (2, "a", 13)] {
-            deliveries.record(
-                &version(revision, None).0,
-                &Profile { app: app.to_owned(), ..Profile::default() },
-                at_ms,
-            );
+            deliveries.record(&head(revision), &Profile { app: app.to_owned(), ..Profile::default() }, at_ms);
         }
         assert_eq!(Vec::from_iter(deliveries.take_report().iter().map(|push| push.at_ms)), [10, 12, 13]);
         assert!(deliveries.take_report().is_empty());

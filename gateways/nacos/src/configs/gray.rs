@@ -1,14 +1,13 @@
 //! Gray releases: their request parameters, and reads on behalf of a client.
 
-use super::versions::Wanted;
 use super::{Configs, parse_version};
-use crate::cache::Origin;
-use crate::callers::Identity;
 use crate::refusal::{Refusal, RefusalKind};
-use crate::upstream::Read;
+use crate::upstream::{Identity, Read};
 use bytes::Bytes;
 use nacos_rules::config::{ConfigName, Head, Query};
 use nacos_rules::gray::{GrayName, Labels, Rule};
+use quorate_nacos_decisions::last_known::Origin;
+use quorate_nacos_decisions::versions::Wanted;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Part of the message with which version 1 of the plugin rejects a client's labels.

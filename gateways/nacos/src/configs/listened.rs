@@ -2,12 +2,13 @@
 //! different groups.
 
 use super::Configs;
-use crate::callers::Identity;
 use crate::connections::Connection;
 use crate::partitioning::Partitioned;
 use crate::refusal::Refusal;
+use crate::upstream::Identity;
 use nacos_rules::config::ConfigName;
 use nacos_rules::listeners::Profile;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
@@ -100,4 +101,9 @@ impl Partitioned<Configs> {
             configs.remove_long_poll(&listened, poll_id);
         }
     }
+}
+
+/// Returns the distinct namespaces of a listen request.
+pub(crate) fn listened_namespaces(listened: &[ListenedConfig]) -> BTreeSet<&str> {
+    listened.iter().map(|listened| listened.config.namespace.as_str()).collect()
 }

@@ -4,21 +4,18 @@ mod cached;
 mod deliveries;
 pub(crate) mod gray;
 mod listened;
-mod versions;
 
 pub(crate) use cached::SavedConfigs;
-pub(crate) use listened::ListenedConfig;
+pub(crate) use listened::{ListenedConfig, listened_namespaces};
 
 use crate::admission::Admission;
-use crate::cache::LastKnown;
-use crate::callers::{Caller, Identity};
+use crate::callers::Caller;
 use crate::connections::{Connection, Subject};
 use crate::guarded::Guarded;
 use crate::listener_index::{Listener, ListenerIndex, ListenerInfo};
 use crate::partitioning::{DataKind, Partition};
 use crate::refusal::{Refusal, RefusalKind};
-use crate::upgrade;
-use crate::upstream::{ChangeNotice, Group, Read, parse_reply, watch_changes};
+use crate::upstream::{ChangeNotice, Group, Identity, Read, parse_reply, watch_changes};
 use bytes::Bytes;
 use nacos_rules::config::{
     About, Answer, CONTENT_BYTES_MAX, Command, ConfigName, Head, HistoryEntry, HistoryPage, Namespace, Query,
@@ -27,6 +24,7 @@ use nacos_rules::config::{
 use nacos_rules::gray::{GrayName, Rule};
 use nacos_rules::listeners::{self, Listeners, Profile, Report};
 use nacos_rules::search::Search;
+use quorate_nacos_decisions::last_known::LastKnown;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -46,7 +44,7 @@ pub(crate) struct Configs {
     gateway_identity: Arc<Identity>,
     pub(crate) group: Arc<Group>,
     pub(crate) admission: Admission,
-    cache: Guarded<LastKnown<ConfigName, versions::Versions>>,
+    cache: Guarded<LastKnown<ConfigName, quorate_nacos_decisions::versions::Versions>>,
     /// The cached configurations that must be read again.
     refresh_due: Guarded<BTreeSet<ConfigName>>,
     has_served_stale: AtomicBool,
@@ -351,7 +349,7 @@ impl Configs {
             let read = self.group.read(&self.gateway_identity, &Query::Limits, Read::Current).await;
             match read.and_then(|(reply, _)| parse_reply(&reply)) {
                 Ok(limits) => self.admission.set_limits(limits),
-                Err(refusal) if upgrade::is_needed(&refusal) => self.admission.set_limits(BTreeMap::new()),
+                Err(refusal) if refusal.needs_upgrade() => self.admission.set_limits(BTreeMap::new()),
                 Err(refusal) => tracing::debug!("failed to read the limits of namespaces: {refusal}"),
             }
             sleep(LIMITS_POLL_INTERVAL).await;

@@ -1,10 +1,10 @@
 //! Holds the state of one gRPC client: its registered instances, subscriptions, streams and pending pushes.
 
-use super::{OperationGuard, PendingPushes, Subject};
+use super::{PendingPushes, Subject};
 use crate::admission::Slots;
-use crate::callers::Identity;
 use crate::guarded::Guarded;
 use crate::refusal::Refusal;
+use crate::upstream::{Identity, OperationGuard};
 use crate::wire::Payload;
 use nacos_rules::config::ConfigName;
 use nacos_rules::listeners::Profile;

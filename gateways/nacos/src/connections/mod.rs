@@ -2,19 +2,15 @@
 //! share the state kept here, and its ephemeral instances are deregistered when it disconnects.
 
 mod connection;
-mod operation_guard;
-mod push;
 mod pushes;
 mod socket;
 
 pub(crate) use connection::{Connection, PushSender};
-pub(crate) use operation_guard::OperationGuard;
-pub(crate) use push::run_push_loop;
 pub(crate) use pushes::{PendingPushes, Subject};
 pub(crate) use socket::Socket;
 
-use crate::callers::Identity;
 use crate::guarded::Guarded;
+use crate::upstream::Identity;
 use std::collections::HashMap;
 use std::sync::Arc;
 

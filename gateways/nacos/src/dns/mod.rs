@@ -5,7 +5,6 @@ mod responder;
 mod zone;
 
 use crate::gateway::Gateway;
-use crate::serve::StartError;
 use hickory_proto::rr::Name;
 use message::Transport;
 use nacos_rules::naming::ServiceName;
@@ -65,11 +64,11 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Returns `None` unless the operator has enabled DNS.
-    pub(crate) async fn bind(options: &Options) -> Result<Option<Self>, StartError> {
+    /// Returns `None` unless the operator has enabled DNS. An error comes with the address.
+    pub(crate) async fn bind(options: &Options) -> Result<Option<Self>, (SocketAddr, io::Error)> {
         let Some(address) = options.dns_listen else { return Ok(None) };
         let (udp, tcp) = tokio::try_join!(UdpSocket::bind(address), TcpListener::bind(address))
-            .map_err(|error| StartError::Listen { address, error })?;
+            .map_err(|error| (address, error))?;
         Ok(Some(Self { options: options.clone(), udp, tcp }))
     }
 

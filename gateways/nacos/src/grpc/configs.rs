@@ -2,8 +2,7 @@
 
 use super::GrpcRequest;
 use super::payload::success_response;
-use crate::admission;
-use crate::configs::{ListenedConfig, gray};
+use crate::configs::{ListenedConfig, gray, listened_namespaces};
 use crate::fields::{Fields, or_default};
 use crate::refusal::{Refusal, RefusalKind};
 use crate::unsupported::check_config;
@@ -158,7 +157,7 @@ impl GrpcRequest<'_> {
             return Ok(Vec::new());
         }
         let (identity, profile) = (self.identity().await?, self.profile());
-        for namespace in admission::namespaces(&listened) {
+        for namespace in listened_namespaces(&listened) {
             self.gateway.admit_call(&identity, namespace, self.connection)?;
         }
         let outdated = self.gateway.configs.listen(&identity, self.connection, &profile, &listened).await?;

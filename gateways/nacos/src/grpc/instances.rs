@@ -6,7 +6,7 @@ use crate::fields::{COUNT_MAX, heartbeat_timeouts, or_default, parse_instance, p
 use crate::naming::ConsumerView;
 use crate::refusal::{Refusal, RefusalKind};
 use crate::service_info::{PUSH_CACHE_MS, service_info};
-use crate::unsupported::check_selector;
+use crate::service_settings::check_selector;
 use crate::wire::Payload;
 use nacos_rules::naming::{Instance, ServiceList, ServiceName};
 use nacos_rules::{DEFAULT_GROUP, DEFAULT_NAMESPACE};

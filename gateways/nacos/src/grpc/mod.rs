@@ -3,19 +3,22 @@
 mod configs;
 mod instances;
 pub(crate) mod payload;
+mod push;
 
 pub(crate) use configs::{config_name, lookup_name, parse_config_metadata, unchecked_name};
 
-use crate::callers::{Caller, Identity};
-use crate::connections::{Connection, PushSender, run_push_loop};
+use crate::callers::Caller;
+use crate::connections::{Connection, PushSender};
 use crate::fields::Fields;
 use crate::gateway::Gateway;
 use crate::metrics::Protocol;
 use crate::profile;
 use crate::refusal::{Refusal, RefusalKind};
+use crate::upstream::Identity;
 use crate::wire::{Metadata, Payload, bi_request_stream_server::BiRequestStream, request_server::Request};
 use nacos_rules::listeners::Profile;
 use payload::{error_response, refusal_response, server_request, success_response};
+use push::run_push_loop;
 use serde_json::{Value, json};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;

@@ -1,6 +1,6 @@
 //! Keeps web pages from calling the gateway, and stored content from running as a web page.
 
-use crate::arguments::HttpOptions;
+use super::HttpOptions;
 use crate::refusal::{Refusal, RefusalKind};
 use hyper::HeaderMap;
 use hyper::header::{CONTENT_SECURITY_POLICY, HOST, HeaderValue, ORIGIN, X_CONTENT_TYPE_OPTIONS};

@@ -4,7 +4,6 @@ use super::reply::Reply;
 use super::request::HttpRequest;
 use crate::fields::or_default;
 use crate::refusal::{Refusal, RefusalKind};
-use crate::upgrade;
 use crate::upstream::parse_reply;
 use nacos_rules::DEFAULT_NAMESPACE;
 use nacos_rules::config::{Namespace, Query};
@@ -65,7 +64,7 @@ impl HttpRequest<'_> {
         let (mut all, identity) = (BTreeMap::new(), self.identity().await?);
         for (_, configs) in self.gateway.configs.entries() {
             match configs.query(&identity, &Query::Limits).await {
-                Err(refusal) if upgrade::is_needed(&refusal) => {}
+                Err(refusal) if refusal.needs_upgrade() => {}
                 reply => all.append(&mut parse_reply(&reply?)?),
             }
         }

@@ -2,10 +2,7 @@
 
 use super::reply::Reply;
 use super::request::HttpRequest;
-use crate::fields::{
-    DEFAULT_HEARTBEAT_INTERVAL_MS, Fields, heartbeat_interval_ms, heartbeat_timeouts, or_default,
-    parse_instance, parse_port, parse_service_name,
-};
+use crate::fields::{Fields, heartbeat_timeouts, or_default, parse_instance, parse_port, parse_service_name};
 use crate::naming::ConsumerView;
 use crate::refusal::{Refusal, RefusalKind};
 use crate::service_info::{
@@ -14,6 +11,7 @@ use crate::service_info::{
 use nacos_rules::gray::canonical_ip;
 use nacos_rules::naming::{Address, Instance, Operation, ServiceName, ServiceView};
 use nacos_rules::{DEFAULT_CLUSTER, select_for};
+use quorate_nacos_decisions::heartbeats::{DEFAULT_HEARTBEAT_INTERVAL_MS, heartbeat_interval_ms};
 use serde_json::{Value, json};
 use std::sync::Arc;
 

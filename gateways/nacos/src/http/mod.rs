@@ -12,6 +12,7 @@ mod console;
 mod form;
 mod gray;
 mod instances;
+mod options;
 mod polling;
 mod probes;
 mod prometheus;
@@ -23,7 +24,8 @@ mod services;
 mod upload;
 pub(crate) mod waiting;
 
-use crate::arguments::HttpOptions;
+pub(crate) use options::HttpOptions;
+
 use crate::connection_limit::{ConnectionPermit, EXCESS_CONNECTION_TIMEOUT};
 use crate::gateway::Gateway;
 use crate::log_throttle::LogThrottle;

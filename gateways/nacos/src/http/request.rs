@@ -3,11 +3,12 @@
 use super::reply::Reply;
 use super::upload::Upload;
 use super::{body, form};
-use crate::callers::{Caller, Identity, Secret};
+use crate::callers::{Caller, Secret};
 use crate::fields::{Fields, or_default};
 use crate::gateway::Gateway;
 use crate::profile;
 use crate::refusal::{Refusal, RefusalKind};
+use crate::upstream::Identity;
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE};
 use hyper::{HeaderMap, Method, Request};

@@ -5,9 +5,8 @@ use super::request::HttpRequest;
 use crate::fields::{COUNT_MAX, or_default};
 use crate::refusal::{Refusal, RefusalKind};
 use crate::service_settings::{
-    checker_json, cluster_json, parse_cluster, parse_selector, selector_json, selector_update,
+    check_selector, checker_json, cluster_json, parse_cluster, parse_selector, selector_json, selector_update,
 };
-use crate::unsupported::check_selector;
 use nacos_rules::clusters::Checker;
 use nacos_rules::naming::{Operation, Settings};
 use nacos_rules::{DEFAULT_GROUP, DEFAULT_NAMESPACE};

@@ -3,11 +3,10 @@
 mod reported;
 
 use crate::configs::Configs;
-use crate::gateway::random_id;
+use crate::environment::random_id;
 use crate::log_throttle::LogThrottle;
 use crate::naming::Naming;
 use crate::refusal::RefusalKind;
-use crate::upgrade;
 use nacos_rules::listeners::{LEASE_MS, Report, SUBJECTS_MAX, Subject};
 use reported::ReportedSummaries;
 use std::collections::BTreeMap;
@@ -56,7 +55,7 @@ pub(crate) async fn report(configs: Arc<Configs>, naming: Arc<Naming>, address: 
         // A conflict means that the lease expired or the group was restored, which starting over resolves.
         if refusal.kind != RefusalKind::Conflict {
             // An outdated plugin was already logged at startup.
-            if !upgrade::is_needed(&refusal) && log_throttle.should_log() {
+            if !refusal.needs_upgrade() && log_throttle.should_log() {
                 tracing::warn!("failed to report listeners: {refusal}");
             }
             sleep(RENEWAL_INTERVAL).await;

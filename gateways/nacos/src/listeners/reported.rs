@@ -91,11 +91,11 @@ fn summarize(subject: Subject, listeners: &[ListenerInfo], listed_max: usize) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grpc::unchecked_name;
+    use nacos_rules::config::ConfigName;
     use std::sync::Arc;
 
     fn subject(number: usize) -> Subject {
-        Subject::Config(unchecked_name("", "", &number.to_string()))
+        Subject::Config(ConfigName { namespace: "n".into(), group: "g".into(), data_id: number.to_string() })
     }
 
     fn clients(count: usize, md5: &str) -> Vec<ListenerInfo> {

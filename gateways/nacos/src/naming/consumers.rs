@@ -1,10 +1,9 @@
 //! Tracks the labels of consumers, for the services that have a label selector.
 
 use super::Naming;
-use crate::callers::Identity;
-use crate::gateway::unix_ms;
+use crate::environment::unix_ms;
 use crate::refusal::Refusal;
-use crate::upstream::{Read, parse_reply, unless_forbidden};
+use crate::upstream::{Identity, Read, parse_reply, unless_forbidden};
 use nacos_rules::naming::{Query, ServiceName, ServiceView};
 use nacos_rules::selector::ConsumerLabels;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,11 +1,12 @@
 //! Maintains the gateway's lease in the registry, with keep-alives that also forward the heartbeats of
 //! instances.
 
-use super::{Naming, Writer, lease_state::LeaseState, write::AnswerReceiver};
+use super::{Naming, lease_state::LeaseState};
 use crate::connections::{Connection, Connections};
-use crate::gateway::random_id;
+use crate::environment::random_id;
 use crate::log_throttle::LogThrottle;
 use crate::refusal::{Refusal, RefusalKind};
+use crate::upstream::{AnswerReceiver, Writer};
 use nacos_rules::naming::{Answer, Instance, Operation, ServiceName};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -132,7 +133,10 @@ impl Naming {
     ) -> Result<AnswerReceiver, Refusal> {
         let (gateway, connection_id, service) = (self.gateway_name(), connection.local_id(), service.clone());
         let publish = Operation::Publish { gateway, connection: connection_id, service, instances };
-        self.gateway_identity.writer(&self.group.name).enqueue(&publish, Some(connection)).await
+        self.gateway_identity
+            .writer(&self.group.name)
+            .enqueue(&publish, Some(connection.begin_operation()))
+            .await
     }
 
     async fn republish_all(&self, connections: &Connections) {

@@ -2,31 +2,26 @@
 
 mod addresses;
 mod consumers;
-mod known;
 mod lease;
 mod lease_state;
-mod overlay;
 mod reconcile;
 mod refresh;
 mod views;
-mod write;
 
 pub(crate) use consumers::ConsumerView;
-pub(crate) use known::SavedNaming;
-pub(crate) use write::Writer;
 
-use crate::callers::Identity;
 use crate::connections::Connection;
-use crate::fields::heartbeat_interval_ms;
 use crate::guarded::Guarded;
 use crate::listener_index::ListenerIndex;
 use crate::partitioning::{DataKind, Partition};
 use crate::refusal::{Refusal, RefusalKind};
-use crate::upstream::{Group, Phase};
-use known::Known;
+use crate::upstream::{Group, Identity};
 use lease_state::LeaseState;
 use nacos_rules::naming::{Address, Answer, Instance, Operation, ServiceName};
-use overlay::{Change, Owner};
+use quorate_nacos_decisions::availability::Phase;
+use quorate_nacos_decisions::heartbeats::heartbeat_interval_ms;
+use quorate_nacos_decisions::overlay::{Change, Owner};
+use quorate_nacos_decisions::services::{Known, SavedNaming};
 use reconcile::Sender;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::pin::pin;
@@ -105,7 +100,7 @@ impl Naming {
             pending_heartbeats: Guarded::default(),
             heartbeats: Guarded::default(),
             listener_index: ListenerIndex::new(),
-            known: Guarded::new(Known::new()),
+            known: Guarded::default(),
             addresses: Guarded::default(),
             refresh_due: Guarded::default(),
             refresh_scheduled: Notify::new(),

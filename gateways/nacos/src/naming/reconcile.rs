@@ -1,13 +1,13 @@
 //! Accepts changes of ephemeral instances without a quorum, and submits them when it returns.
 
-use super::overlay::{Change, Entry, Owner};
-use super::{Naming, Writer};
-use crate::callers::Identity;
+use super::Naming;
 use crate::connections::Connection;
-use crate::gateway::unix_ms;
+use crate::environment::unix_ms;
 use crate::refusal::{Refusal, RefusalKind};
-use crate::upstream::Phase;
+use crate::upstream::{Identity, Writer};
 use nacos_rules::naming::{Answer, INSTANCES_MAX, Operation, ServiceName};
+use quorate_nacos_decisions::availability::Phase;
+use quorate_nacos_decisions::overlay::{Change, Entry, Full, Owner};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -101,7 +101,10 @@ impl Naming {
             else {
                 return Ok(Answer::Done);
             };
-            let answer = sender.writer.execute(&operation, sender.connection.as_deref()).await?;
+            let answer = sender
+                .writer
+                .execute(&operation, sender.connection.as_deref().map(Connection::begin_operation))
+                .await?;
             self.group.record_answer();
             match answer {
                 Answer::Refused(refused)
@@ -128,7 +131,11 @@ impl Naming {
         if sender.connection.as_ref().is_some_and(|connection| connection.closed().is_cancelled()) {
             return Err(RefusalKind::Unavailable.with_message("the client disconnected"));
         }
-        known.overlay.record(service, owner, change, sender)?;
+        known.overlay.record(service, owner, change, sender).map_err(|Full| {
+            RefusalKind::Unavailable.with_message(
+                "this gateway cannot hold more registrations until the cluster is available; try another one",
+            )
+        })?;
         known.touch(service, unix_ms());
         drop(known);
         self.push_after(PUSH_DELAY_MS, service, |_| true);

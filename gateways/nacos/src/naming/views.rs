@@ -1,16 +1,15 @@
 //! Queries and caches service views (the current instances of each service), and manages subscriptions to
 //! them.
 
-use super::known::Known;
 use super::{ConsumerView, Naming};
-use crate::cache::Origin;
-use crate::callers::Identity;
 use crate::connections::{Connection, Subject};
 use crate::fields::COUNT_MAX;
 use crate::listener_index::{Listener, ListenerInfo};
 use crate::refusal::{Refusal, RefusalKind};
-use crate::upstream::{Read, parse_reply, unless_forbidden};
+use crate::upstream::{Identity, Read, parse_reply, unless_forbidden};
 use nacos_rules::naming::{Query, ServiceList, ServiceName, ServiceView, Services};
+use quorate_nacos_decisions::last_known::Origin;
+use quorate_nacos_decisions::services::Known;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

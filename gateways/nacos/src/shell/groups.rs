@@ -1,9 +1,8 @@
 //! Sends a shell command's requests to the groups that hold a namespace.
 
 use super::ShellError;
-use crate::arguments::Arguments;
 use crate::partitioning::{DataKind, Partition, Partitioned, Partitioning};
-use crate::upgrade::add_remedy;
+use crate::refusal::add_upgrade_remedy;
 use bytes::Bytes;
 use nacos_rules::{config, naming};
 use quorate_client::{Client, Consistency, Outcome};
@@ -20,11 +19,7 @@ pub(super) struct Groups {
 
 impl Groups {
     /// Finds the existing groups, and creates none.
-    pub(super) async fn connect(arguments: &Arguments) -> Result<Self, ShellError> {
-        let (client, tenant) = (arguments.nodes()?.client()?, arguments.tenant.clone());
-        if let Some(token) = arguments.token()? {
-            client.replace_token(token.reveal())?;
-        }
+    pub(super) async fn find(client: Client, tenant: String) -> Result<Self, ShellError> {
         let Some(partitioning) = Partitioning::from_groups(&client.list_groups(Some(&tenant)).await?) else {
             return Err(ShellError::NoGroups(tenant));
         };
@@ -104,7 +99,7 @@ fn into_reply(outcome: Outcome) -> Result<Bytes, ShellError> {
         Outcome::Rejection(reason) => {
             let structured: Value = serde_json::from_slice(&reason).unwrap_or_default();
             let text = String::from_utf8_lossy(&reason);
-            add_remedy(format!(
+            add_upgrade_remedy(format!(
                 "the plugin rejected the request: {}",
                 structured["message"].as_str().unwrap_or(&text)
             ))

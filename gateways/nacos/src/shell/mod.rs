@@ -8,11 +8,11 @@ mod limits;
 mod report;
 mod services;
 
-use crate::arguments::{ArgumentError, Arguments};
 use clap::{Args, Subcommand};
 use groups::Groups;
 use nacos_rules::{DEFAULT_NAMESPACE, check_namespace};
-use quorate_client::{ClientError, mask_tokens};
+use quorate_client::{Client, ClientError, mask_tokens};
+use std::error::Error;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -59,7 +59,7 @@ pub(crate) struct Options {
 #[derive(Debug, thiserror::Error)]
 enum ShellError {
     #[error(transparent)]
-    Argument(#[from] ArgumentError),
+    Connection(#[from] Box<dyn Error>),
     #[error("{0}; {cure}", cure = .0.cure)]
     Cluster(#[from] ClientError),
     #[error(
@@ -82,18 +82,26 @@ fn parse_namespace(id: &str) -> Result<String, String> {
     check_namespace(id).map(|()| id.to_owned())
 }
 
-/// Runs the command, and prints its result or error.
+/// Runs the command with the client that `connect` creates, and prints its result or error.
 #[expect(clippy::print_stderr, reason = "reports a fatal error before exiting")]
-pub(crate) fn main(arguments: &Arguments, command: ShellCommand) -> ExitCode {
-    run(arguments, command).unwrap_or_else(|error| {
+#[tokio::main]
+pub(crate) async fn execute(
+    connect: impl FnOnce() -> Result<Client, Box<dyn Error>>,
+    tenant: &str,
+    command: ShellCommand,
+) -> ExitCode {
+    run(connect, tenant, command).await.unwrap_or_else(|error| {
         eprintln!("error: {}", mask_tokens(&error.to_string()));
         ExitCode::from(FAILURE_STATUS)
     })
 }
 
-#[tokio::main]
-async fn run(arguments: &Arguments, command: ShellCommand) -> Result<ExitCode, ShellError> {
-    let groups = Groups::connect(arguments).await?;
+async fn run(
+    connect: impl FnOnce() -> Result<Client, Box<dyn Error>>,
+    tenant: &str,
+    command: ShellCommand,
+) -> Result<ExitCode, ShellError> {
+    let groups = Groups::find(connect()?, tenant.to_owned()).await?;
     let (report, options) = match command {
         ShellCommand::Config { options, command } => {
             (configs::run(&groups, &options.namespace, command).await, options)

@@ -1,14 +1,13 @@
 //! Monitors one group's availability, and chooses between current data, stale data and a refusal.
 
-use super::silence::{Phase, Silence, TICK};
-use super::{into_reply, is_outage, parse_reply, probe_query};
-use crate::cache::Origin;
-use crate::callers::Identity;
+use super::{Identity, into_reply, is_outage, parse_reply, probe_query};
 use crate::guarded::Guarded;
 use crate::refusal::{Refusal, RefusalKind};
 use bytes::Bytes;
 use nacos_rules::changes::Changes;
 use quorate_client::Consistency;
+use quorate_nacos_decisions::availability::{Phase, Silence, TICK};
+use quorate_nacos_decisions::last_known::Origin;
 use serde::{Serialize, de::IgnoredAny};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -2,16 +2,19 @@
 
 mod follow;
 mod group;
-mod silence;
+mod identity;
+mod operation_guard;
 mod submit;
+mod write;
 
 pub(crate) use follow::{ChangeNotice, watch_changes};
 pub(crate) use group::{Group, Read};
-pub(crate) use silence::Phase;
+pub(crate) use identity::Identity;
+pub(crate) use operation_guard::OperationGuard;
 pub(crate) use submit::Submitter;
+pub(crate) use write::{AnswerReceiver, Writer};
 
-use crate::refusal::{Refusal, RefusalKind};
-use crate::upgrade;
+use crate::refusal::{Refusal, RefusalKind, add_upgrade_remedy};
 use bytes::Bytes;
 use quorate_client::{Client, ClientError, Consistency, Outcome, reason};
 use serde::Serialize;
@@ -51,7 +54,7 @@ pub(crate) fn into_reply(outcome: Outcome) -> Result<Bytes, Refusal> {
                 );
             }
             let reason = format!("the plugin rejected the request: {}", String::from_utf8_lossy(&reason));
-            Err(RefusalKind::Internal.with_message(upgrade::add_remedy(reason)))
+            Err(RefusalKind::Internal.with_message(add_upgrade_remedy(reason)))
         }
         Outcome::Trapped { message, .. } => {
             Err(RefusalKind::Internal.with_message(format!("the plugin trapped: {message}")))

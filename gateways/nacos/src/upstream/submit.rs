@@ -1,7 +1,7 @@
 //! Submits commands through a session, so that retries are deduplicated.
 
 use super::{into_reply, is_outage};
-use crate::gateway::random_id;
+use crate::environment::random_id;
 use crate::refusal::{Refusal, RefusalKind};
 use bytes::Bytes;
 use quorate_client::{Client, ClientError, Session, reason};

@@ -1,8 +1,8 @@
 //! Runs the per-connection task that sends pushes and checks that the client is alive.
 
-use super::{Connection, Subject};
+use super::payload::server_request;
+use crate::connections::{Connection, Subject};
 use crate::gateway::Gateway;
-use crate::grpc::payload::server_request;
 use crate::service_info::{PUSH_CACHE_MS, service_info};
 use crate::wire::Payload;
 use serde_json::json;

@@ -12,7 +12,7 @@ pub(crate) struct OperationGuard {
 }
 
 impl OperationGuard {
-    pub(super) fn new(connection_closed: &CancellationToken, tracker: &TaskTracker) -> Self {
+    pub(crate) fn new(connection_closed: &CancellationToken, tracker: &TaskTracker) -> Self {
         Self { connection_closed: connection_closed.clone(), _token: tracker.token() }
     }
 

@@ -1,5 +1,7 @@
 //! Holds the gateway's shared state, and handles the connects and disconnects of gRPC clients.
 
+mod admission;
+
 use crate::admission::Slots;
 use crate::callers::Callers;
 use crate::configs::Configs;
@@ -8,27 +10,14 @@ use crate::connections::{Connection, Connections};
 use crate::metrics::Metrics;
 use crate::naming::Naming;
 use crate::partitioning::{Partitioned, Partitioning};
-use crate::upstream::Phase;
+use quorate_nacos_decisions::availability::Phase;
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher, Hasher, RandomState};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::UNIX_EPOCH;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-
-/// Returns the time in milliseconds since the Unix epoch.
-pub(crate) fn unix_ms() -> u64 {
-    u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
-}
-
-/// Generates a unique name for a lease or a command.
-pub(crate) fn random_id() -> String {
-    let random = || RandomState::new().build_hasher().finish();
-    format!("{:016x}{:016x}", random(), random())
-}
 
 /// The state shared by all request handlers and background tasks.
 #[derive(Debug)]

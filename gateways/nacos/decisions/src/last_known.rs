@@ -10,15 +10,15 @@ const ENTRY_BYTES: usize = 1024;
 
 /// The state from which a value was read.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Origin {
+pub struct Origin {
     /// The replica's applied log index.
-    pub(crate) applied: u64,
+    pub applied: u64,
     /// When the read began, if it was linearizable.
-    pub(crate) current_at: Option<Instant>,
+    pub current_at: Option<Instant>,
 }
 
 /// A value whose size in memory can be estimated.
-pub(crate) trait Weigh {
+pub trait Weigh {
     fn bytes(&self) -> usize;
 }
 
@@ -35,7 +35,7 @@ struct Entry<Value> {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(bound(serialize = "Key: Serialize, Value: Serialize"))]
 #[serde(bound(deserialize = "Key: Deserialize<'de>, Value: Deserialize<'de>"))]
-pub(crate) struct Saved<Key, Value> {
+pub struct Saved<Key, Value> {
     key: Key,
     #[serde(serialize_with = "serialize_shared", deserialize_with = "deserialize_shared")]
     value: Arc<Value>,
@@ -59,7 +59,7 @@ impl<Key: PartialEq, Value: PartialEq> PartialEq for Saved<Key, Value> {
 
 /// The last known value of each key. A value is never replaced by an older one.
 #[derive(Debug)]
-pub(crate) struct LastKnown<Key, Value> {
+pub struct LastKnown<Key, Value> {
     entries: BTreeMap<Key, Entry<Value>>,
     uses: u64,
     bytes: usize,
@@ -69,33 +69,33 @@ pub(crate) struct LastKnown<Key, Value> {
 }
 
 impl<Key: Clone + Ord, Value: Weigh> LastKnown<Key, Value> {
-    pub(crate) fn new(bytes_max: usize) -> Self {
+    pub fn new(bytes_max: usize) -> Self {
         Self { entries: BTreeMap::new(), uses: 0, bytes: 0, bytes_max, trim_at_bytes: bytes_max }
     }
 
     /// Returns a value without counting that as a use.
-    pub(crate) fn peek(&self, key: &Key) -> Option<&Arc<Value>> {
+    pub fn peek(&self, key: &Key) -> Option<&Arc<Value>> {
         self.entries.get(key).map(|entry| &entry.value)
     }
 
     /// Returns a value. The caller must not change its size.
-    pub(crate) fn get(&mut self, key: &Key) -> Option<&mut Arc<Value>> {
+    pub fn get(&mut self, key: &Key) -> Option<&mut Arc<Value>> {
         let entry = self.entries.get_mut(key)?;
         self.uses += 1;
         entry.last_use = self.uses;
         Some(&mut entry.value)
     }
 
-    pub(crate) fn stored_at(&self, key: &Key) -> Option<Instant> {
+    pub fn stored_at(&self, key: &Key) -> Option<Instant> {
         self.entries.get(key).map(|entry| entry.stored_at)
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Key, &Arc<Value>)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&Key, &Arc<Value>)> {
         self.entries.iter().map(|(key, entry)| (key, &entry.value))
     }
 
     /// Stores a value unless a newer one is known, and returns whether it did. Call `trim` afterwards.
-    pub(crate) fn store(&mut self, key: Key, value: Arc<Value>, origin: Origin, now: Instant) -> bool {
+    pub fn store(&mut self, key: Key, value: Arc<Value>, origin: Origin, now: Instant) -> bool {
         self.uses += 1;
         let mut last_use = self.uses;
         if let Some(known) = self.entries.get(&key) {
@@ -113,7 +113,7 @@ impl<Key: Clone + Ord, Value: Weigh> LastKnown<Key, Value> {
     }
 
     /// If the map is over its limit, frees a quarter of it by evicting the least recently used entries.
-    pub(crate) fn trim(&mut self, is_pinned: impl Fn(&Key) -> bool) {
+    pub fn trim(&mut self, is_pinned: impl Fn(&Key) -> bool) {
         if self.bytes <= self.trim_at_bytes {
             return;
         }
@@ -130,7 +130,7 @@ impl<Key: Clone + Ord, Value: Weigh> LastKnown<Key, Value> {
     }
 
     /// Returns as many entries as fit within the limit.
-    pub(crate) fn save(&self) -> Vec<Saved<Key, Value>> {
+    pub fn save(&self) -> Vec<Saved<Key, Value>> {
         let mut bytes = 0;
         let fitting = self.entries.iter().take_while(|(_, entry)| {
             bytes += entry.bytes;
@@ -145,7 +145,7 @@ impl<Key: Clone + Ord, Value: Weigh> LastKnown<Key, Value> {
             .collect()
     }
 
-    pub(crate) fn restore(&mut self, saved: Vec<Saved<Key, Value>>, now: Instant) {
+    pub fn restore(&mut self, saved: Vec<Saved<Key, Value>>, now: Instant) {
         for Saved { key, value, applied } in saved {
             self.store(key, value, Origin { applied, current_at: None }, now);
         }

@@ -1,19 +1,19 @@
 //! Describes verified tokens, and decides what they permit without asking the cluster.
 
-use super::SecretDigest;
-use quorate_client::{Token, TokenRole};
+use crate::token_digest::SecretDigest;
+use quorate_proto::v1::{Token, TokenRole};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The cluster's description of a token. It does not contain the secret.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Verified {
-    pub(super) id: u64,
-    pub(super) name: String,
+pub struct Verified {
+    pub id: u64,
+    pub name: String,
     /// Empty for a token of the whole cluster.
-    pub(super) tenant: String,
+    pub tenant: String,
     /// In milliseconds since the Unix epoch.
-    pub(super) expires_ms: Option<u64>,
+    pub expires_ms: Option<u64>,
     role: i32,
     /// Whether each granted namespace is writable.
     namespaces: BTreeMap<String, bool>,
@@ -21,9 +21,9 @@ pub(super) struct Verified {
 
 /// The callers' part of the cache file.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct SavedCallers {
-    pub(super) refuses_anonymous: Option<bool>,
-    pub(super) tokens: Vec<(SecretDigest, Verified)>,
+pub struct SavedCallers {
+    pub refuses_anonymous: Option<bool>,
+    pub tokens: Vec<(SecretDigest, Verified)>,
 }
 
 impl From<Token> for Verified {
@@ -34,11 +34,11 @@ impl From<Token> for Verified {
 }
 
 impl Verified {
-    pub(super) fn role(&self) -> TokenRole {
+    pub fn role(&self) -> TokenRole {
         TokenRole::try_from(self.role).unwrap_or(TokenRole::Unspecified)
     }
 
-    pub(super) fn permits(&self, is_write: bool, tenant: &str, namespace: &str) -> bool {
+    pub fn permits(&self, is_write: bool, tenant: &str, namespace: &str) -> bool {
         let role_permits = match self.role() {
             TokenRole::Read => !is_write,
             TokenRole::Write | TokenRole::Publish | TokenRole::Admin => true,
@@ -51,7 +51,7 @@ impl Verified {
     }
 
     /// Returns whether this token permits something that `other` does not.
-    pub(super) fn exceeds(&self, other: &Self) -> bool {
+    pub fn exceeds(&self, other: &Self) -> bool {
         // The empty name stands for all namespaces without a grant.
         self.namespaces.keys().map(String::as_str).chain([""]).any(|namespace| {
             [false, true].into_iter().any(|is_write| {

@@ -1,10 +1,9 @@
 //! Holds the gateway's state for one token: its cluster client, its role and its command queues.
 
-use super::verified::Verified;
+use super::{Submitter, Writer};
 use crate::guarded::Guarded;
-use crate::naming::Writer;
-use crate::upstream::Submitter;
 use quorate_client::{Client, TokenRole};
+use quorate_nacos_decisions::verified::Verified;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -26,7 +25,7 @@ pub(crate) struct Identity {
 impl Identity {
     /// Creates an identity whose requests go through `client`. `token` is the cluster's description of the
     /// client's token, if one was looked up.
-    pub(super) fn new(client: Client, token: Option<Verified>) -> Arc<Self> {
+    pub(crate) fn new(client: Client, token: Option<Verified>) -> Arc<Self> {
         Arc::new(Self {
             client,
             name: token.as_ref().map(|token| token.name.clone()),
@@ -69,16 +68,16 @@ impl Identity {
         self.token.lock().as_ref().is_some_and(|token| token.role() == TokenRole::Namespaces)
     }
 
-    pub(super) fn is_expired(&self, now_ms: u64) -> bool {
+    pub(crate) fn is_expired(&self, now_ms: u64) -> bool {
         self.expires_ms().is_some_and(|expires_ms| expires_ms <= now_ms)
     }
 
-    pub(super) fn token(&self) -> Option<Verified> {
+    pub(crate) fn token(&self) -> Option<Verified> {
         self.token.lock().clone()
     }
 
     /// Stores the token's current description. Returns whether the token has lost a permission.
-    pub(super) fn update(&self, current: Verified) -> bool {
+    pub(crate) fn update(&self, current: Verified) -> bool {
         let mut token = self.token.lock();
         let has_lost = token.as_ref().is_some_and(|previous| previous.exceeds(&current));
         *token = Some(current);

@@ -1,18 +1,18 @@
 //! Chooses among the cached versions of a configuration, as the plugin does among the stored ones.
 
-use crate::cache::Weigh;
+use crate::last_known::Weigh;
 use nacos_rules::config::Head;
 use nacos_rules::gray::{GrayName, Labels};
 use serde::{Deserialize, Serialize};
 
 /// A version's metadata and content.
-pub(super) type Version = (Head, String);
+pub type Version = (Head, String);
 
 /// Asks for the named gray release, or else the version for the client, or else the published version.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Wanted<'request> {
-    pub(super) gray: Option<&'request GrayName>,
-    pub(super) client: Option<&'request Labels>,
+pub struct Wanted<'request> {
+    pub gray: Option<&'request GrayName>,
+    pub client: Option<&'request Labels>,
 }
 
 impl Wanted<'_> {
@@ -32,10 +32,10 @@ fn precedence(head: &Head) -> (bool, Option<String>) {
 
 /// The known versions of one configuration.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Versions {
-    pub(super) all: Vec<Version>,
+pub struct Versions {
+    pub all: Vec<Version>,
     /// Whether no other version exists.
-    pub(super) is_complete: bool,
+    pub is_complete: bool,
 }
 
 impl Weigh for Versions {
@@ -48,14 +48,14 @@ impl Weigh for Versions {
 
 impl Versions {
     /// Returns `Some(None)` if the wanted version is known to be absent, and `None` if that is unknown.
-    pub(super) fn select(&self, wanted: Wanted<'_>) -> Option<Option<&Version>> {
+    pub fn select(&self, wanted: Wanted<'_>) -> Option<Option<&Version>> {
         let found =
             self.all.iter().filter(|(head, _)| wanted.accepts(head)).min_by_key(|(head, _)| precedence(head));
         (found.is_some() || self.is_complete).then_some(found)
     }
 
     /// Returns a copy that agrees with the plugin's answer `found`.
-    pub(super) fn corrected(&self, wanted: Wanted<'_>, found: Option<&Version>) -> Self {
+    pub fn corrected(&self, wanted: Wanted<'_>, found: Option<&Version>) -> Self {
         let rank = found.map(|(head, _)| precedence(head));
         let is_outdated = |head: &Head| match &rank {
             Some(rank) => precedence(head) == *rank || wanted.accepts(head) && precedence(head) < *rank,
@@ -67,12 +67,12 @@ impl Versions {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use super::*;
     use nacos_rules::gray::Rule;
     use serde_json::json;
 
-    pub(in crate::configs) fn version(revision: u64, gray: Option<Rule>) -> Version {
+    fn version(revision: u64, gray: Option<Rule>) -> Version {
         let head = json!({
             "config": { "data_id": "a" }, "id": 1, "md5": "", "bytes": 0,
             "created_ms": 0, "modified_ms": 0, "revision": revision,

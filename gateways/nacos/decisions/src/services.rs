@@ -3,9 +3,9 @@
 //! Clients discard an instance list whose timestamp has not increased, so every change of what they see
 //! advances the cached view's `changed_ms`.
 
-use super::overlay::Overlay;
-use crate::cache::{LastKnown, Origin, Saved, Weigh};
-use crate::upstream::Phase;
+use crate::availability::Phase;
+use crate::last_known::{LastKnown, Origin, Saved, Weigh};
+use crate::overlay::Overlay;
 use nacos_rules::naming::{Instance, ServiceName, ServiceView};
 use nacos_rules::selector::ConsumerLabels;
 use serde::{Deserialize, Serialize};
@@ -48,37 +48,39 @@ impl Weigh for Vec<ServiceName> {
 
 /// A registry's part of the cache file. It omits the overlay, because clients register again after a restart.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct SavedNaming {
-    pub(super) changed_index: u64,
-    pub(super) addresses: Vec<String>,
-    pub(super) views: Vec<Saved<ServiceName, ServiceView>>,
-    pub(super) lists: Vec<Saved<String, Vec<ServiceName>>>,
-    pub(super) labels: Vec<Saved<(String, String), ConsumerLabels>>,
+pub struct SavedNaming {
+    pub changed_index: u64,
+    pub addresses: Vec<String>,
+    pub views: Vec<Saved<ServiceName, ServiceView>>,
+    pub lists: Vec<Saved<String, Vec<ServiceName>>>,
+    pub labels: Vec<Saved<(String, String), ConsumerLabels>>,
 }
 
 /// Everything that the gateway knows about one registry.
 #[derive(Debug)]
-pub(super) struct Known<Sender> {
-    pub(super) views: LastKnown<ServiceName, ServiceView>,
+pub struct Known<Sender> {
+    pub views: LastKnown<ServiceName, ServiceView>,
     /// The services of each namespace.
-    pub(super) lists: LastKnown<String, Vec<ServiceName>>,
+    pub lists: LastKnown<String, Vec<ServiceName>>,
     /// The labels of consumers, by namespace and IP address.
-    pub(super) labels: LastKnown<(String, String), ConsumerLabels>,
-    pub(super) overlay: Overlay<Sender>,
+    pub labels: LastKnown<(String, String), ConsumerLabels>,
+    pub overlay: Overlay<Sender>,
 }
 
-impl<Sender> Known<Sender> {
-    pub(super) fn new() -> Self {
+impl<Sender> Default for Known<Sender> {
+    fn default() -> Self {
         Self {
             views: LastKnown::new(VIEWS_BYTES_MAX),
             lists: LastKnown::new(LISTS_BYTES_MAX),
             labels: LastKnown::new(LABELS_BYTES_MAX),
-            overlay: Overlay::new(),
+            overlay: Overlay::default(),
         }
     }
+}
 
+impl<Sender> Known<Sender> {
     /// Stores a view unless a newer one is known.
-    pub(super) fn store(&mut self, mut view: ServiceView, origin: Origin, now: Instant) {
+    pub fn store(&mut self, mut view: ServiceView, origin: Origin, now: Instant) {
         if let Some(cached) = self.views.peek(&view.service) {
             let changed_ms = mem::replace(&mut view.changed_ms, cached.changed_ms);
             view.changed_ms = changed_ms.max(cached.changed_ms + u64::from(view != **cached));
@@ -88,26 +90,26 @@ impl<Sender> Known<Sender> {
     }
 
     /// Advances a service's timestamp, after a change that the registry did not make.
-    pub(super) fn touch(&mut self, service: &ServiceName, now_ms: u64) {
+    pub fn touch(&mut self, service: &ServiceName, now_ms: u64) {
         if let Some(view) = self.views.get(service).map(Arc::make_mut) {
             view.changed_ms = now_ms.max(view.changed_ms + 1);
         }
     }
 
     /// Returns the view that clients see, or `None` if nothing is known about the service.
-    pub(super) fn shown(&mut self, service: &ServiceName) -> Option<Arc<ServiceView>> {
+    pub fn shown(&mut self, service: &ServiceName) -> Option<Arc<ServiceView>> {
         let stored = self.views.get(service).cloned();
         self.overlay.apply(service, stored.as_deref()).map(Arc::new).or(stored)
     }
 
     /// Like `shown`, but lists unconfirmed registrations on their own only in an outage. During an election
     /// or an overload, such a partial list would report live instances as gone.
-    pub(super) fn shown_in(&mut self, phase: Phase, service: &ServiceName) -> Option<Arc<ServiceView>> {
+    pub fn shown_in(&mut self, phase: Phase, service: &ServiceName) -> Option<Arc<ServiceView>> {
         if phase == Phase::Outage || self.views.peek(service).is_some() { self.shown(service) } else { None }
     }
 
     /// Returns a namespace's last list of services, plus those that have become known otherwise.
-    pub(super) fn list(&mut self, namespace: &str) -> Option<Vec<ServiceName>> {
+    pub fn list(&mut self, namespace: &str) -> Option<Vec<ServiceName>> {
         let listed = self.lists.get(&namespace.to_owned())?.iter();
         let cached = self.views.iter().filter(|(_, view)| view.exists).map(|(service, _)| service);
         let all = listed.chain(cached).chain(self.overlay.entries().map(|(service, ..)| service));
@@ -118,13 +120,13 @@ impl<Sender> Known<Sender> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::overlay::Owner;
-    use super::super::overlay::tests::{publish, view};
     use super::*;
+    use crate::overlay::Owner;
+    use crate::overlay::tests::{publish, view};
 
     #[test]
     fn partial_list_is_shown_only_in_an_outage() {
-        let (mut known, service) = (Known::new(), view(0, &[]).service);
+        let (mut known, service) = (Known::default(), view(0, &[]).service);
         known.overlay.record(&service, Owner::Connection(1), publish(&[2], &[]), ()).unwrap();
         let counts = |known: &mut Known<()>| {
             [Phase::Available, Phase::Suspect, Phase::Outage]
@@ -137,7 +139,7 @@ mod tests {
 
     #[test]
     fn timestamp_grows_through_an_outage_even_if_the_registrys_clock_is_behind() {
-        let (mut known, service, owner) = (Known::new(), view(0, &[]).service, Owner::Connection(1));
+        let (mut known, service, owner) = (Known::default(), view(0, &[]).service, Owner::Connection(1));
         let store = |known: &mut Known<()>, view: ServiceView, applied| {
             known.store(view, Origin { applied, current_at: None }, Instant::now());
             Arc::unwrap_or_clone(known.shown(&service).unwrap())

@@ -1,8 +1,7 @@
 //! Holds the changes of ephemeral instances that the gateway has accepted without a quorum.
 
-use crate::cache::Weigh;
-use crate::fields::heartbeat_interval_ms;
-use crate::refusal::{Refusal, RefusalKind};
+use crate::heartbeats::heartbeat_interval_ms;
+use crate::last_known::Weigh;
 use nacos_rules::naming::{Address, Instance, ServiceName, ServiceView};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Instant;
@@ -12,9 +11,13 @@ const NAMESPACE_BYTES_MAX: usize = BYTES_MAX / 4;
 /// Charged for the bookkeeping of each entry, and of each withdrawn address.
 const ENTRY_BYTES: usize = 256;
 
+/// The overlay has reached a size limit.
+#[derive(Debug)]
+pub struct Full;
+
 /// What keeps a registration alive.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Owner {
+pub enum Owner {
     Connection(u64),
     /// The heartbeats for this IP address and port.
     Heartbeat(String, u16),
@@ -22,7 +25,7 @@ pub(super) enum Owner {
 
 /// An owner's latest change to one service.
 #[derive(Clone, Debug)]
-pub(super) enum Change {
+pub enum Change {
     /// Replaces a connection's instances.
     Publish {
         instances: Vec<Instance>,
@@ -41,7 +44,7 @@ pub(super) enum Change {
 }
 
 impl Change {
-    pub(super) fn instances(&self) -> &[Instance] {
+    pub fn instances(&self) -> &[Instance] {
         match self {
             Self::Publish { instances, .. } => instances,
             Self::Register { instance, .. } => std::slice::from_ref(instance),
@@ -52,16 +55,16 @@ impl Change {
 
 /// A change, with the `Sender` that will submit it.
 #[derive(Clone, Debug)]
-pub(super) struct Entry<Sender> {
-    pub(super) change: Change,
-    pub(super) sender: Sender,
-    pub(super) sequence: u64,
+pub struct Entry<Sender> {
+    pub change: Change,
+    pub sender: Sender,
+    pub sequence: u64,
     bytes: usize,
 }
 
 /// The changes that the registry has not confirmed yet.
 #[derive(Debug)]
-pub(super) struct Overlay<Sender> {
+pub struct Overlay<Sender> {
     services: BTreeMap<ServiceName, BTreeMap<Owner, Entry<Sender>>>,
     bytes_by_namespace: HashMap<String, usize>,
     bytes: usize,
@@ -69,33 +72,35 @@ pub(super) struct Overlay<Sender> {
     sequence: u64,
 }
 
-impl<Sender> Overlay<Sender> {
-    pub(super) fn new() -> Self {
+impl<Sender> Default for Overlay<Sender> {
+    fn default() -> Self {
         Self { services: BTreeMap::new(), bytes_by_namespace: HashMap::new(), bytes: 0, sequence: 0 }
     }
+}
 
-    pub(super) fn affects(&self, service: &ServiceName) -> bool {
+impl<Sender> Overlay<Sender> {
+    pub fn affects(&self, service: &ServiceName) -> bool {
         self.services.contains_key(service)
     }
 
-    pub(super) fn get(&self, service: &ServiceName, owner: &Owner) -> Option<&Entry<Sender>> {
+    pub fn get(&self, service: &ServiceName, owner: &Owner) -> Option<&Entry<Sender>> {
         self.services.get(service)?.get(owner)
     }
 
-    pub(super) fn entries(&self) -> impl Iterator<Item = (&ServiceName, &Owner, &Entry<Sender>)> {
+    pub fn entries(&self) -> impl Iterator<Item = (&ServiceName, &Owner, &Entry<Sender>)> {
         self.services
             .iter()
             .flat_map(|(service, owners)| owners.iter().map(move |(owner, entry)| (service, owner, entry)))
     }
 
     /// Replaces the owner's earlier change. Fails if that would exceed a size limit.
-    pub(super) fn record(
+    pub fn record(
         &mut self,
         service: &ServiceName,
         owner: Owner,
         mut change: Change,
         sender: Sender,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Full> {
         let previous = self.get(service, &owner);
         let mut bytes = ENTRY_BYTES + change.instances().iter().map(Weigh::bytes).sum::<usize>();
         if let Change::Publish { withdrawn, .. } = &mut change {
@@ -108,9 +113,7 @@ impl<Sender> Overlay<Sender> {
         let in_namespace = self.bytes_by_namespace.get(&service.namespace).unwrap_or(&0) + bytes - freed;
         let total = self.bytes + bytes - freed;
         if in_namespace > NAMESPACE_BYTES_MAX || total > BYTES_MAX {
-            return Err(RefusalKind::Unavailable.with_message(
-                "this gateway cannot hold more registrations until the cluster is available; try another one",
-            ));
+            return Err(Full);
         }
         self.bytes = total;
         self.bytes_by_namespace.insert(service.namespace.clone(), in_namespace);
@@ -121,7 +124,7 @@ impl<Sender> Overlay<Sender> {
     }
 
     /// Removes a change that the registry has answered, unless a newer one has replaced it.
-    pub(super) fn settle(&mut self, service: &ServiceName, owner: &Owner, sequence: u64) {
+    pub fn settle(&mut self, service: &ServiceName, owner: &Owner, sequence: u64) {
         let Some(owners) = self.services.get_mut(service) else { return };
         let Some(&Entry { bytes, .. }) = owners.get(owner).filter(|entry| entry.sequence == sequence) else {
             return;
@@ -139,12 +142,7 @@ impl<Sender> Overlay<Sender> {
     }
 
     /// Records a heartbeat. Returns the instance's interval in milliseconds, if it is registered here.
-    pub(super) fn record_heartbeat(
-        &mut self,
-        service: &ServiceName,
-        owner: &Owner,
-        now: Instant,
-    ) -> Option<u64> {
+    pub fn record_heartbeat(&mut self, service: &ServiceName, owner: &Owner, now: Instant) -> Option<u64> {
         let change = &mut self.services.get_mut(service)?.get_mut(owner)?.change;
         let Change::Register { instance, heard_at, .. } = change else { return None };
         *heard_at = now;
@@ -152,7 +150,7 @@ impl<Sender> Overlay<Sender> {
     }
 
     /// Applies the heartbeat timeouts, and returns the services that changed.
-    pub(super) fn expire(&mut self, now: Instant) -> BTreeSet<ServiceName> {
+    pub fn expire(&mut self, now: Instant) -> BTreeSet<ServiceName> {
         let mut changed = BTreeSet::new();
         for (service, owners) in &mut self.services {
             for Entry { change, .. } in owners.values_mut() {
@@ -176,7 +174,7 @@ impl<Sender> Overlay<Sender> {
     }
 
     /// Returns the view with this overlay's changes, or `None` if it has none for the service.
-    pub(super) fn apply(&self, service: &ServiceName, known: Option<&ServiceView>) -> Option<ServiceView> {
+    pub fn apply(&self, service: &ServiceName, known: Option<&ServiceView>) -> Option<ServiceView> {
         let owners = self.services.get(service)?;
         let mut view = known.cloned().unwrap_or_else(|| ServiceView {
             service: service.clone(),
@@ -226,12 +224,12 @@ impl<Sender> Overlay<Sender> {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use super::*;
     use serde_json::json;
     use std::time::Duration;
 
-    pub(in crate::naming) fn view(changed_ms: u64, ports: &[u16]) -> ServiceView {
+    pub(crate) fn view(changed_ms: u64, ports: &[u16]) -> ServiceView {
         let instances: Vec<_> = ports.iter().map(|port| Instance::new("::1", *port)).collect();
         let view = json!({
             "service": { "name": "a" }, "exists": true, "persistent": false,
@@ -240,14 +238,14 @@ pub(super) mod tests {
         serde_json::from_value(view).unwrap()
     }
 
-    pub(in crate::naming) fn publish(ports: &[u16], previous: &[u16]) -> Change {
+    pub(crate) fn publish(ports: &[u16], previous: &[u16]) -> Change {
         let withdrawn = view(0, previous).instances.iter().map(Instance::address).collect();
         Change::Publish { instances: view(0, ports).instances, withdrawn }
     }
 
     #[test]
     fn withdrawals_accumulate_and_spare_a_reconnected_client() {
-        let (mut overlay, known) = (Overlay::new(), view(1, &[1, 2]));
+        let (mut overlay, known) = (Overlay::default(), view(1, &[1, 2]));
         for (connection, change, expected) in [
             (7, publish(&[3], &[2]), [1, 3]),
             (7, publish(&[4], &[3]), [1, 4]),
@@ -266,7 +264,7 @@ pub(super) mod tests {
 
     #[test]
     fn registration_does_not_undo_an_override() {
-        let (mut overlay, mut known) = (Overlay::new(), view(1, &[1]));
+        let (mut overlay, mut known) = (Overlay::default(), view(1, &[1]));
         (known.instances[0].enabled, known.instances[0].weight) = (false, 0.0);
         overlay.record(&known.service, Owner::Connection(1), publish(&[1], &[1]), ()).unwrap();
         assert_eq!(overlay.apply(&known.service, Some(&known)), Some(known));
@@ -274,7 +272,7 @@ pub(super) mod tests {
 
     #[test]
     fn instance_without_heartbeats_becomes_unhealthy_and_expires() {
-        let (mut overlay, service, heard_at) = (Overlay::new(), view(0, &[]).service, Instant::now());
+        let (mut overlay, service, heard_at) = (Overlay::default(), view(0, &[]).service, Instant::now());
         let (owner, instance) = (Owner::Heartbeat("::1".to_owned(), 1), Instance::new("::1", 1));
         let change = Change::Register { instance, timeouts: (15, 30), heard_at, is_silent: false };
         overlay.record(&service, owner.clone(), change, ()).unwrap();
@@ -292,7 +290,7 @@ pub(super) mod tests {
 
     #[test]
     fn full_namespace_can_withdraw_and_leaves_room_for_others() {
-        let (mut overlay, service) = (Overlay::new(), view(0, &[]).service);
+        let (mut overlay, service) = (Overlay::default(), view(0, &[]).service);
         overlay.record(&service, Owner::Connection(1), publish(&[1], &[]), ()).unwrap();
         overlay.bytes_by_namespace.insert(service.namespace.clone(), NAMESPACE_BYTES_MAX);
         assert!(overlay.record(&service, Owner::Connection(2), publish(&[2], &[]), ()).is_err());

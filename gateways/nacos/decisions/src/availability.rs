@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Silence is counted in ticks, so that a stall of the gateway itself counts only once.
-pub(super) const TICK: Duration = Duration::from_millis(500);
+pub const TICK: Duration = Duration::from_millis(500);
 /// Shorter than the 3 seconds after which clients time out.
 const SUSPECT_TICKS: u32 = 5;
 /// Long enough for several rounds of an election.
@@ -11,7 +11,7 @@ const OUTAGE_TICKS: u32 = 20;
 
 /// The availability of a group, as one gateway sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub enum Phase {
     Available,
     /// The gateway answers what it can by itself. Other requests wait.
     Suspect,
@@ -21,16 +21,16 @@ pub(crate) enum Phase {
 
 /// The number of ticks since a group last answered a request that needs a quorum.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Silence(u32);
+pub struct Silence(u32);
 
 impl Silence {
-    pub(super) const OUTAGE: Self = Self(OUTAGE_TICKS);
+    pub const OUTAGE: Self = Self(OUTAGE_TICKS);
 
-    pub(super) fn after_tick(self) -> Self {
+    pub fn after_tick(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 
-    pub(super) fn phase(self) -> Phase {
+    pub fn phase(self) -> Phase {
         match self.0 {
             0..SUSPECT_TICKS => Phase::Available,
             SUSPECT_TICKS..OUTAGE_TICKS => Phase::Suspect,

@@ -1,9 +1,8 @@
 //! Batches operations into commands for the registry. Each caller's operations are applied in order, and a
 //! session deduplicates retries.
 
-use crate::connections::{Connection, OperationGuard};
+use super::{OperationGuard, Submitter, parse_reply};
 use crate::refusal::{Refusal, RefusalKind};
-use crate::upstream::{Submitter, parse_reply};
 use nacos_rules::naming::{Answer, Operation};
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
@@ -15,7 +14,7 @@ const BATCH_BYTES_MAX: usize = 256 * 1024;
 const BATCH_WEIGHT_MAX: usize = 500;
 
 /// Receives the result of an operation.
-pub(super) type AnswerReceiver = oneshot::Receiver<Result<Answer, Refusal>>;
+pub(crate) type AnswerReceiver = oneshot::Receiver<Result<Answer, Refusal>>;
 
 /// An operation that is queued for submission.
 #[derive(Debug)]
@@ -99,12 +98,12 @@ impl Writer {
         Self(operations)
     }
 
-    /// Queues an operation after all earlier ones. `client` is the connection that the operation belongs to,
+    /// Queues an operation after all earlier ones. `client` guards the connection that the operation belongs to,
     /// if any.
-    pub(super) async fn enqueue(
+    pub(crate) async fn enqueue(
         &self,
         operation: &Operation,
-        client: Option<&Connection>,
+        client: Option<OperationGuard>,
     ) -> Result<AnswerReceiver, Refusal> {
         let line = serde_json::to_string(operation)
             .map_err(|error| RefusalKind::Internal.with_message(error.to_string()))?;
@@ -113,17 +112,16 @@ impl Writer {
             _ => 1,
         };
         let (answer_sender, receiver) = oneshot::channel();
-        let client = client.map(Connection::begin_operation);
         let stopped = |_| RefusalKind::Unavailable.with_message("the gateway is shutting down");
         self.0.send(QueuedOperation { line, weight, answer_sender, client }).await.map_err(stopped)?;
         Ok(receiver)
     }
 
     /// Queues an operation, and waits for the registry's answer.
-    pub(super) async fn execute(
+    pub(crate) async fn execute(
         &self,
         operation: &Operation,
-        client: Option<&Connection>,
+        client: Option<OperationGuard>,
     ) -> Result<Answer, Refusal> {
         let received = self.enqueue(operation, client).await?.await;
         received.map_err(|_| {
@@ -132,7 +130,7 @@ impl Writer {
     }
 
     /// Executes an operation that belongs to no connection. A refusal by the registry is returned as an error.
-    pub(super) async fn execute_checked(&self, operation: &Operation) -> Result<Answer, Refusal> {
+    pub(crate) async fn execute_checked(&self, operation: &Operation) -> Result<Answer, Refusal> {
         match self.execute(operation, None).await? {
             Answer::Refused(refused) => Err(refused.into()),
             answer => Ok(answer),
