@@ -28,7 +28,10 @@ impl Configs<'_> {
             }
             Command::ReportListeners(report) => self.report_listeners(report)?,
             Command::ReportPushes { gateway, pushes } => self.report_pushes(&gateway, pushes)?,
-            Command::SetLimits { namespace, limits } => self.set_limits(&namespace, limits)?,
+            Command::SetLimits { namespace, limits, only } => {
+                self.set_limits(&namespace, limits, only.as_deref())?
+            }
+            Command::LimitHistory { namespace, bytes_max } => self.limit_history(&namespace, bytes_max)?,
             Command::DescribeNamespace { namespace, new } => self.describe_namespace(namespace, new)?,
             Command::RemoveNamespace { id } => self.remove_namespace(&id)?,
         }

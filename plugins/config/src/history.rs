@@ -1,8 +1,9 @@
 //! Maintains the history of each configuration, bounded by age (30 days), entry count and size.
+//! [`history_budget`](crate::history_budget) bounds that of a whole namespace.
 
 use crate::configs::Configs;
 use crate::keys;
-use crate::record::{HistoryExpiry, HistorySize, json_line, parse, parse_history_entry, read};
+use crate::record::{ChargedEntry, HistoryExpiry, HistorySize, json_line, parse_history_entry, read};
 use nacos_rules::config::{ConfigName, HistoryEntry};
 use quorate_guest::{Pair, Range};
 
@@ -19,10 +20,9 @@ impl Configs<'_> {
         let head = &entry.head;
         let config = if head.gray.is_some() { &keys::gray_history_name(&head.config) } else { &head.config };
         let bytes = content.len() as u64;
-        self.store.put(
-            keys::history_entry(config, entry.id),
-            [json_line(entry).as_bytes(), b"\n", content].concat(),
-        );
+        let value = [json_line(entry).as_bytes(), b"\n", content].concat();
+        let charged = ChargedEntry { at_ms: entry.at_ms, id: entry.id, bytes: value.len() as u64 };
+        self.store.put(keys::history_entry(config, entry.id), value);
         self.store.put(
             keys::history_expiry(entry.at_ms, entry.id),
             json_line(&HistoryExpiry { config: config.clone(), bytes }),
@@ -32,6 +32,7 @@ impl Configs<'_> {
         let size = self.trim_history(config, size);
         self.store.put(keys::history_size(config), json_line(&size));
         self.schedule_history_expiry(entry.at_ms + RETENTION_MS);
+        self.charge_history(&head.config.namespace, &charged);
     }
 
     /// Deletes the oldest entries until the history is within its limits. Returns the new size.
@@ -44,10 +45,34 @@ impl Configs<'_> {
             let Some(entry) = parse_history_entry(&pair.value) else { continue };
             let bytes = crate::split_first_line(&pair.value).1.len() as u64;
             size = HistorySize { entries: size.entries - 1, bytes: size.bytes.saturating_sub(bytes) };
-            surplus.extend([pair.key, keys::history_expiry(entry.at_ms, entry.id)]);
+            surplus.push((entry.at_ms, entry.id));
         }
-        surplus.iter().for_each(|key| self.store.delete(key));
+        for (at_ms, id) in surplus {
+            self.delete_history_rows(config, at_ms, id);
+        }
         size
+    }
+
+    fn delete_history_rows(&mut self, config: &ConfigName, at_ms: u64, id: u64) {
+        self.store.delete(keys::history_entry(config, id));
+        self.store.delete(keys::history_expiry(at_ms, id));
+        self.refund_history(config.namespace.trim_start_matches('~'), id);
+    }
+
+    /// Deletes an entry, if it still exists.
+    pub(crate) fn delete_history_entry(&mut self, at_ms: u64, id: u64) {
+        let key = keys::history_expiry(at_ms, id);
+        let Some(HistoryExpiry { config, bytes }) = read(self.store, &key) else {
+            return self.store.delete(key);
+        };
+        self.delete_history_rows(&config, at_ms, id);
+        let size: HistorySize = read(self.store, &keys::history_size(&config)).unwrap_or_default();
+        if size.entries <= 1 {
+            self.store.delete(keys::history_size(&config));
+        } else {
+            let size = HistorySize { entries: size.entries - 1, bytes: size.bytes.saturating_sub(bytes) };
+            self.store.put(keys::history_size(&config), json_line(&size));
+        }
     }
 
     /// Iterates over the expiry index, oldest first. Starts after the deleted rows, which the store would
@@ -65,18 +90,10 @@ impl Configs<'_> {
             self.expiry_rows().take_while(is_expired).take(EXPIRED_PER_CALL_MAX).collect();
         for pair in expired {
             self.globals.forgotten_ms = keys::read_timestamp(&pair.key);
-            self.store.delete(&pair.key);
             let id = pair.key.last_chunk().map_or(0, |id| u64::from_be_bytes(*id));
-            let Some(HistoryExpiry { config, bytes }) = parse(&pair.value) else { continue };
-            self.store.delete(keys::history_entry(&config, id));
-            let size: HistorySize = read(self.store, &keys::history_size(&config)).unwrap_or_default();
-            if size.entries <= 1 {
-                self.store.delete(keys::history_size(&config));
-            } else {
-                let size = HistorySize { entries: size.entries - 1, bytes: size.bytes.saturating_sub(bytes) };
-                self.store.put(keys::history_size(&config), json_line(&size));
-            }
+            self.delete_history_entry(self.globals.forgotten_ms, id);
         }
+        self.continue_evictions();
         // If that time has already passed, the timer still waits for the group's minimum delay.
         if let Some(next) = self.expiry_rows().page(1).next() {
             self.schedule_history_expiry(keys::read_timestamp(&next.key) + RETENTION_MS);

@@ -9,6 +9,9 @@
 //! | `h` CONFIG, ID | `HistoryEntry`, a newline, the content |
 //! | `k` CONFIG | `HistorySize` |
 //! | `x` time, ID | `HistoryExpiry`: the history entry that expires 30 days after that time |
+//! | `y` namespace, ID | `ChargedEntry`: a history entry that counts against the namespace's budget |
+//! | `z` namespace | `HistoryUsage` |
+//! | `o` namespace | empty: the history is still over its budget |
 //! | `g` CONFIG, gray name | `Gray` |
 //! | `v` CONFIG, gray name | the content of a gray release |
 //! | `a` gateway | the gateway's `Lease` |
@@ -36,6 +39,9 @@ pub(crate) const HISTORY_EXPIRIES: &[u8] = b"x";
 pub(crate) const NAMESPACES: &[u8] = b"d";
 pub(crate) const COUNTS: &[u8] = b"q";
 pub(crate) const LIMITS: &[u8] = b"m";
+pub(crate) const CHARGED_ENTRIES: &[u8] = b"y";
+pub(crate) const HISTORY_USAGES: &[u8] = b"z";
+pub(crate) const OVER_BUDGET: &[u8] = b"o";
 
 /// Returns CONFIG, the key of a configuration without a table prefix. The change index uses it too.
 pub(crate) fn name(config: &ConfigName) -> Vec<u8> {
@@ -141,6 +147,10 @@ pub(crate) fn history(config: &ConfigName) -> Vec<u8> {
 
 pub(crate) fn history_entry(config: &ConfigName, id: u64) -> Vec<u8> {
     [&history(config)[..], &id.to_be_bytes()].concat()
+}
+
+pub(crate) fn charged_entry(namespace: &str, id: u64) -> Vec<u8> {
+    [&in_namespace(CHARGED_ENTRIES, namespace)[..], &id.to_be_bytes()].concat()
 }
 
 pub(crate) fn history_size(config: &ConfigName) -> Vec<u8> {

@@ -7,6 +7,7 @@ mod commands;
 mod configs;
 mod grays;
 mod history;
+mod history_budget;
 mod keys;
 mod limits;
 mod listeners;

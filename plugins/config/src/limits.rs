@@ -5,7 +5,7 @@ use crate::keys;
 use crate::record::{json_line, parse, read};
 use nacos_rules::check_namespace;
 use nacos_rules::config::{ConfigName, Refusal, Refused};
-use nacos_rules::limits::{Limits, TOPIC};
+use nacos_rules::limits::{LimitName, Limits, TOPIC};
 use quorate_guest::{Pair, StoreView};
 use std::collections::BTreeMap;
 
@@ -26,9 +26,21 @@ impl Configs<'_> {
         read(self.store, &keys::limits(namespace)).unwrap_or_default()
     }
 
-    pub(crate) fn set_limits(&mut self, namespace: &str, limits: Limits) -> Result<(), Refused> {
+    pub(crate) fn set_limits(
+        &mut self,
+        namespace: &str,
+        limits: Limits,
+        only: Option<&[LimitName]>,
+    ) -> Result<(), Refused> {
         check_namespace(namespace).map_err(|message| Refusal::Invalid.with_message(message))?;
-        if limits == self.limits(namespace) {
+        let current = self.limits(namespace);
+        let source = |name| if only.is_none_or(|names| names.contains(&name)) { limits } else { current };
+        let limits = Limits {
+            configs: source(LimitName::Configs).configs,
+            connections: source(LimitName::Connections).connections,
+            requests_per_second: source(LimitName::RequestsPerSecond).requests_per_second,
+        };
+        if limits == current {
             return Ok(());
         }
         if limits == Limits::default() {

@@ -1,7 +1,9 @@
 //! Answers the plugin's queries.
 
 use crate::record::{Globals, HistorySize, json_line, parse_history_entry, read};
-use crate::{clients, grays, keys, limits, listeners, namespaces, pushes, search, split_first_line};
+use crate::{
+    clients, grays, history_budget, keys, limits, listeners, namespaces, pushes, search, split_first_line,
+};
 use nacos_rules::access::Access;
 use nacos_rules::config::{ConfigName, Head, HistoryEntry, HistoryPage, Query};
 use nacos_rules::version::VERSION;
@@ -53,6 +55,9 @@ pub(crate) fn answer(store: &StoreView, access: &Access, query: Query) -> Vec<u8
             let mut limits = limits::all(store);
             limits.retain(|namespace, _| access.may_read(namespace));
             json_line(&limits).into_bytes()
+        }
+        Query::HistoryUsage { namespace } => {
+            json_line(&history_budget::usage(store, &namespace)).into_bytes()
         }
         Query::Changes { since } => {
             let globals: Globals = read(store, keys::GLOBALS).unwrap_or_default();

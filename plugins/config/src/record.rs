@@ -33,6 +33,15 @@ pub(crate) struct HistoryExpiry {
     pub(crate) bytes: u64,
 }
 
+/// A history entry that counts against its namespace's budget.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ChargedEntry {
+    pub(crate) at_ms: u64,
+    pub(crate) id: u64,
+    /// The stored size of the entry, with its content.
+    pub(crate) bytes: u64,
+}
+
 /// Serializes a value as one line of JSON. Only maps with non-string keys could fail, and the plugin has
 /// none.
 pub(crate) fn json_line(value: &impl Serialize) -> String {

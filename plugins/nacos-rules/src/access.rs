@@ -115,6 +115,7 @@ impl Access {
             | Operation::UpdateCluster { service, .. }
             | Operation::RemoveService { service } => self.require(&service.namespace, Level::Write),
             Operation::Register { gateway: Some(_), .. }
+            | Operation::Timed { .. }
             | Operation::Alive { .. }
             | Operation::Advertise { .. }
             | Operation::Publish { .. }
@@ -158,6 +159,7 @@ impl Access {
             Command::ReportListeners(_)
             | Command::ReportPushes { .. }
             | Command::SetLimits { .. }
+            | Command::LimitHistory { .. }
             | Command::DescribeNamespace { .. }
             | Command::RemoveNamespace { .. } => self.require_unlimited(),
         }
@@ -182,7 +184,9 @@ impl Access {
             | Query::GrayPast { config, .. }
             | Query::PastContent { config, .. } => read(config),
             Query::Listeners(Subject::Service(service)) => self.require(&service.namespace, Level::Read),
-            Query::ClientListeners { namespace, .. } => self.require(namespace, Level::Read),
+            Query::ClientListeners { namespace, .. } | Query::HistoryUsage { namespace } => {
+                self.require(namespace, Level::Read)
+            }
             Query::Md5s { configs, .. } => configs.iter().try_for_each(read),
             Query::Search(search) => {
                 self.require(&search.namespace, Level::Read)?;

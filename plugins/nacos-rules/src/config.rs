@@ -2,7 +2,7 @@
 //! carries a configuration's content, the raw bytes follow that line.
 
 use crate::gray::{GrayName, Labels, Rule};
-use crate::limits::Limits;
+use crate::limits::{LimitName, Limits};
 use crate::listeners::{Report, Subject};
 use crate::names::{
     check_data_id, check_group, check_namespace, default_group, default_namespace, is_default_group,
@@ -190,6 +190,16 @@ pub enum Command {
         namespace: String,
         /// The new limits.
         limits: Limits,
+        /// The limits to change, so that a concurrent change of another one is not lost. `None` changes all.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        only: Option<Vec<LimitName>>,
+    },
+    /// Limits the size of the history of a namespace's configurations.
+    LimitHistory {
+        /// The namespace to limit.
+        namespace: String,
+        /// The limit. `None` restores the default.
+        bytes_max: Option<u64>,
     },
     /// Sets the display name and description of a namespace.
     DescribeNamespace {
@@ -341,6 +351,11 @@ pub enum Query {
     },
     /// Returns a map from the namespaces that have limits to their [`Limits`].
     Limits,
+    /// Returns a namespace's [`HistoryUsage`](crate::limits::HistoryUsage).
+    HistoryUsage {
+        /// The namespace.
+        namespace: String,
+    },
     /// Returns a list with the MD5 hash of each configuration's content, or an empty string for a missing
     /// configuration.
     Md5s {

@@ -21,6 +21,42 @@ pub struct Limits {
     pub requests_per_second: Option<u32>,
 }
 
+/// A field of [`Limits`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LimitName {
+    /// [`Limits::configs`]
+    Configs,
+    /// [`Limits::connections`]
+    Connections,
+    /// [`Limits::requests_per_second`]
+    RequestsPerSecond,
+}
+
+impl LimitName {
+    /// Returns the names of the limits for which `changes` has a value, in the order of their fields.
+    #[must_use]
+    pub fn of_given<T>(changes: [Option<T>; 3]) -> Vec<Self> {
+        let names = [Self::Configs, Self::Connections, Self::RequestsPerSecond];
+        names.into_iter().zip(changes).filter_map(|(name, change)| change.map(|_| name)).collect()
+    }
+}
+
+/// The size of the history of a namespace's configurations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HistoryUsage {
+    /// The stored size of the entries. Those from before version 4 do not count.
+    pub bytes: u64,
+    /// The size beyond which the oldest entries are deleted.
+    pub bytes_max: u64,
+}
+
+impl Default for HistoryUsage {
+    fn default() -> Self {
+        Self { bytes: 0, bytes_max: 256 * 1024 * 1024 }
+    }
+}
+
 /// The number of services and instances in a namespace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Totals {

@@ -319,6 +319,38 @@ pub enum Operation {
         /// The service to remove.
         service: ServiceName,
     },
+    /// Applies an operation that may have waited through an outage, unless it is overdue or superseded.
+    Timed {
+        /// When a gateway accepted the operation, in milliseconds since the Unix epoch. Of the registrations and
+        /// deregistrations of an instance with heartbeats, the latest wins.
+        accepted_ms: u64,
+        /// The log time after which the operation is overdue.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        deadline_ms: Option<u64>,
+        /// The operation to apply.
+        operation: Box<Self>,
+    },
+}
+
+impl Operation {
+    /// Returns the operation without its times.
+    #[must_use]
+    pub fn untimed(&self) -> &Self {
+        match self {
+            Self::Timed { operation, .. } => operation.untimed(),
+            operation => operation,
+        }
+    }
+
+    /// Returns the service that this operation creates, or to which it adds instances.
+    #[must_use]
+    pub fn added_service(&self) -> Option<&ServiceName> {
+        match self.untimed() {
+            Self::Publish { service, instances, .. } if !instances.is_empty() => Some(service),
+            Self::Register { service, .. } | Self::CreateService { service, .. } => Some(service),
+            _ => None,
+        }
+    }
 }
 
 /// The answer to one operation.
@@ -345,7 +377,14 @@ pub enum Answer {
         /// The names of all gateways that hold a lease.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         gateways: Vec<String>,
+        /// The plugin's version, or 0 before version 4.
+        #[serde(default)]
+        version: u32,
     },
+    /// A timed operation came after its deadline, and changed nothing.
+    Overdue,
+    /// A timed operation changed nothing, because the instance was registered or deregistered after it was accepted.
+    Superseded,
     /// The operation was refused and changed nothing.
     Refused(Refused),
 }

@@ -166,7 +166,7 @@ impl Registry<'_> {
 
     /// Returns the instances that were registered by address at this IP address and port, in any Nacos
     /// cluster.
-    fn registered_at(&self, service: &ServiceName, ip: &str, port: u16) -> Vec<Instance> {
+    pub(crate) fn registered_at(&self, service: &ServiceName, ip: &str, port: u16) -> Vec<Instance> {
         let registrations = self.store.prefix(keys::instances_at(service, ip, port));
         let registrations = registrations.filter_map(|pair| parse::<PublishedInstance>(&pair.value));
         registrations
@@ -187,6 +187,7 @@ impl Registry<'_> {
         instance: Instance,
         gateway: Option<&str>,
         timeouts: HeartbeatTimeouts,
+        registered_ms: u64,
     ) -> Result<Answer, Refused> {
         instance.check().map_err(|message| Refusal::Invalid.with_message(message))?;
         let lease = gateway.map(|gateway| self.require_lease(gateway)).transpose()?;
@@ -202,7 +203,8 @@ impl Registry<'_> {
                 self.clock.last_number
             });
             self.track_heartbeats(heartbeat_id, lease.number, timeouts);
-            let target = HeartbeatTarget { service: service.clone(), address: instance.address() };
+            let target =
+                HeartbeatTarget { service: service.clone(), address: instance.address(), registered_ms };
             self.store.put(keys::heartbeat_id(heartbeat_id), to_json(&target));
             heartbeat_id
         });

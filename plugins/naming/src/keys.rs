@@ -7,12 +7,13 @@
 //! | `s` SERVICE | `Service` |
 //! | `i` SERVICE ADDRESS OWNER | `PublishedInstance`: this owner's registration of the address |
 //! | `m` SERVICE ADDRESS | `Override` |
+//! | `d` SERVICE, IP, port | `Deregistration` |
 //! | `g` gateway | `Lease` |
 //! | `o` gateway, connection, SERVICE | `OwnedAddresses`: the registrations to remove with the connection or the gateway |
 //! | `x`, a prefix of `o` keys | the key at which the removal of those records continues, or empty |
 //! | `n` heartbeat ID | `HeartbeatTarget`: the instance with that ID |
 //! | `b` heartbeat ID / 1000 | a row of heartbeat times: see `heartbeats` |
-//! | `e` time, an `s` or `m` key | `Expiration`: the service or override that may expire at that time |
+//! | `e` time, an `s`, `m` or `d` key | `Expiration`: the record that may expire at that time |
 //! | `a` namespace, canonical IP, SERVICE ADDRESS | one byte: whether the instance is healthy; see `index` |
 //! | `u` namespace | `Totals` |
 //! | `q` namespace | the limit on instances |
@@ -32,6 +33,7 @@ pub(crate) const BY_IP: &[u8] = b"a";
 pub(crate) const TOTALS: &[u8] = b"u";
 pub(crate) const INSTANCES: &[u8] = b"i";
 const LIMITS: &[u8] = b"q";
+const DEREGISTRATIONS: &[u8] = b"d";
 const OVERRIDES: &[u8] = b"m";
 const HEARTBEAT_IDS: &[u8] = b"n";
 
@@ -82,6 +84,10 @@ pub(crate) fn instances(service: &ServiceName) -> Vec<u8> {
 /// Returns the store key prefix of the instances at an IP address and port, in any cluster.
 pub(crate) fn instances_at(service: &ServiceName, ip: &str, port: u16) -> Vec<u8> {
     [&instances(service)[..], ip.as_bytes(), &[0], &port.to_be_bytes()].concat()
+}
+
+pub(crate) fn deregistration(service: &ServiceName, ip: &str, port: u16) -> Vec<u8> {
+    [DEREGISTRATIONS, &name(service), ip.as_bytes(), &[0], &port.to_be_bytes()].concat()
 }
 
 fn encode_address(address: &Address) -> Vec<u8> {

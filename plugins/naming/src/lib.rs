@@ -3,6 +3,7 @@
 //! A command consists of JSON operations, one per line; the README lists them.
 
 mod budget;
+mod conflicts;
 mod heartbeats;
 mod index;
 mod inspection;

@@ -13,11 +13,19 @@ fn check_service_name(service: &ServiceName) -> Result<(), Refused> {
 
 impl Registry<'_> {
     pub(crate) fn apply(&mut self, operation: Operation) -> Answer {
-        self.try_apply(operation).unwrap_or_else(Answer::Refused)
+        self.try_apply(operation, None).unwrap_or_else(Answer::Refused)
     }
 
-    fn try_apply(&mut self, operation: Operation) -> Result<Answer, Refused> {
+    /// `accepted_ms` is that of a timed operation.
+    fn try_apply(&mut self, operation: Operation, accepted_ms: Option<u64>) -> Result<Answer, Refused> {
         match operation {
+            Operation::Timed { deadline_ms: Some(deadline_ms), .. } if deadline_ms < self.now_ms() => {
+                return Ok(Answer::Overdue);
+            }
+            // A gateway whose clock is ahead must not block later wishes.
+            Operation::Timed { accepted_ms, operation, .. } => {
+                return self.try_apply(*operation, Some(accepted_ms.min(self.now_ms())));
+            }
             Operation::Alive { gateway, first, heard } => return self.keep_alive(&gateway, first, &heard),
             Operation::Advertise { gateway, address } => self.advertise(&gateway, address)?,
             Operation::LimitInstances { namespace, instances_max } => {
@@ -30,10 +38,22 @@ impl Registry<'_> {
             Operation::Close { gateway, connection } => self.close_connection(&gateway, connection),
             Operation::Register { service, instance, gateway, unhealthy_after_s, gone_after_s } => {
                 check_service_name(&service)?;
+                if self.is_superseded(&service, &instance.ip, instance.port, accepted_ms) {
+                    return Ok(Answer::Superseded);
+                }
                 let timeouts = HeartbeatTimeouts { unhealthy_after_s, gone_after_s };
-                return self.register(&service, instance, gateway.as_deref(), timeouts);
+                let registered_ms = accepted_ms.unwrap_or_else(|| self.now_ms());
+                return self.register(&service, instance, gateway.as_deref(), timeouts, registered_ms);
             }
-            Operation::Deregister { service, ip, port } => self.deregister(&service, &ip, port),
+            Operation::Deregister { service, ip, port } => {
+                if self.is_superseded(&service, &ip, port, accepted_ms) {
+                    return Ok(Answer::Superseded);
+                }
+                self.deregister(&service, &ip, port);
+                if let Some(accepted_ms) = accepted_ms {
+                    self.record_deregistration(&service, &ip, port, accepted_ms);
+                }
+            }
             Operation::Override { service, address, weight, enabled, metadata, whole } => {
                 let metadata = metadata.unwrap_or_default();
                 let requested = Override { weight, enabled, metadata, unused_since_ms: None };

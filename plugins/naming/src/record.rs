@@ -137,10 +137,21 @@ pub(crate) struct OwnedAddresses {
 pub(crate) struct HeartbeatTarget {
     pub(crate) service: ServiceName,
     pub(crate) address: Address,
+    /// When a gateway accepted the instance's latest registration, or 0 before version 4.
+    #[serde(default)]
+    pub(crate) registered_ms: u64,
 }
 
-/// The scheduled deletion of an unused service or, if `address` is set, of the `Override` record of a removed
-/// instance.
+/// Keeps an earlier registration that arrives late from undoing a deregistration.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Deregistration {
+    pub(crate) accepted_ms: u64,
+    /// The log time, from which the record's retention counts.
+    pub(crate) applied_ms: u64,
+}
+
+/// The scheduled deletion of an unused service or, if `address` is set, of the `Override` and `Deregistration` records of a
+/// removed instance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Expiration {
     pub(crate) service: ServiceName,

@@ -1,7 +1,7 @@
 //! Manages services: whether they are persistent or ephemeral, their settings, and their expiry.
 
 use crate::keys;
-use crate::record::{Expiration, Override, Service, parse, to_json};
+use crate::record::{Deregistration, Expiration, Override, Service, parse, read, to_json};
 use crate::registry::Registry;
 use nacos_rules::clusters::ClusterSettings;
 use nacos_rules::naming::{Address, Refusal, Refused, ServiceName, Settings, check_metadata};
@@ -9,7 +9,7 @@ use nacos_rules::selector::Selector;
 use quorate_guest::{Pair, Range};
 
 /// How long a service that has neither instances nor settings is kept. A removed instance's overridden values
-/// (its `Override`) are kept equally long.
+/// (its `Override`) and its `Deregistration` are kept equally long.
 pub(crate) const UNUSED_RETENTION_MS: u64 = 60_000;
 /// The maximum number of expirations that one call processes.
 const EXPIRATIONS_PER_CALL_MAX: usize = 500;
@@ -177,7 +177,7 @@ impl Registry<'_> {
         self.schedule_expiry(&keys::instance_override(service, address), &expiration);
     }
 
-    fn schedule_expiry(&mut self, key: &[u8], expiration: &Expiration) {
+    pub(crate) fn schedule_expiry(&mut self, key: &[u8], expiration: &Expiration) {
         let at_ms = self.now_ms() + UNUSED_RETENTION_MS;
         self.store.put(keys::expiration(at_ms, key), to_json(expiration));
         self.wake_at(at_ms);
@@ -207,6 +207,10 @@ impl Registry<'_> {
                 |since_ms: Option<u64>| since_ms.is_some_and(|since| since + UNUSED_RETENTION_MS <= now_ms);
             match parse::<Expiration>(&pair.value) {
                 Some(Expiration { service, address: Some(address) }) => {
+                    let key = keys::deregistration(&service, &address.ip, address.port);
+                    if has_expired(read::<Deregistration>(self.store, &key).map(|last| last.applied_ms)) {
+                        self.store.delete(&key);
+                    }
                     let key = keys::instance_override(&service, &address);
                     if self.newest_registration(&service, &address).is_none()
                         && self.read_override(&key).is_some_and(|unused| has_expired(unused.unused_since_ms))

@@ -1,6 +1,7 @@
 //! Helpers for the tests of the `naming` plugin.
 
 mod access;
+mod conflicts;
 mod inspection;
 mod leases;
 mod limits;

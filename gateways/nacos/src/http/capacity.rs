@@ -5,13 +5,14 @@ use super::request::HttpRequest;
 use crate::refusal::{Refusal, RefusalKind};
 use crate::unsupported;
 use nacos_rules::config::{self, CONTENT_BYTES_MAX, Command};
-use nacos_rules::limits::{Limits, Usage};
+use nacos_rules::limits::{HistoryUsage, LimitName, Limits, Usage};
 use nacos_rules::naming::{self, Operation};
 use serde_json::json;
 use std::collections::BTreeMap;
 
 /// Only the first of these exists in Nacos.
-const PARAMETERS: [&str; 4] = ["quota", "maxConnections", "maxRequestsPerSecond", "maxInstances"];
+const PARAMETERS: [&str; 5] =
+    ["quota", "maxConnections", "maxRequestsPerSecond", "maxInstances", "maxHistoryBytes"];
 
 /// Applies a parameter to a limit. An absent parameter keeps it, and zero removes it.
 fn updated(current: Option<u32>, parameter: Option<u32>) -> Option<u32> {
@@ -50,6 +51,15 @@ impl HttpRequest<'_> {
         for (name, limit) in PARAMETERS.into_iter().zip(values) {
             capacity[name] = json!(limit);
         }
+        let query = config::Query::HistoryUsage { namespace: namespace.clone() };
+        match self.query_configs::<HistoryUsage>(&namespace, &query).await {
+            Ok(history) => {
+                (capacity["historyUsage"], capacity["maxHistoryBytes"]) =
+                    (history.bytes.into(), history.bytes_max.into());
+            }
+            Err(refusal) if refusal.needs_upgrade() => {}
+            Err(refusal) => return Err(refusal),
+        }
         Ok(self.enveloped("success", capacity))
     }
 
@@ -62,9 +72,20 @@ impl HttpRequest<'_> {
             return Err(RefusalKind::Invalid
                 .with_message(format!("There is no limit '{name:.64}'. Use {}.", PARAMETERS.join(", "))));
         }
-        let [configs, connections, rate, instances] =
-            PARAMETERS.map(|name| self.optional_integer::<u32>(name));
-        let (configs, connections, rate, instances) = (configs?, connections?, rate?, instances?);
+        let count = |index: usize| self.optional_integer::<u32>(PARAMETERS[index]);
+        let (configs, connections, rate, instances) = (count(0)?, count(1)?, count(2)?, count(3)?);
+        let history = self.optional_integer::<u64>(PARAMETERS[4])?;
+        let submit = async |command| {
+            self.gateway.configs.for_namespace(&namespace).submit(&identity, &command, "", true).await
+        };
+        // This comes first, because an earlier plugin refuses it.
+        if let Some(bytes) = history {
+            submit(Command::LimitHistory {
+                namespace: namespace.clone(),
+                bytes_max: (bytes > 0).then_some(bytes),
+            })
+            .await?;
+        }
         if configs.or(connections).or(rate).is_some() {
             let current = self.limits(&namespace).await?;
             let limits = Limits {
@@ -72,9 +93,12 @@ impl HttpRequest<'_> {
                 connections: updated(current.connections, connections),
                 requests_per_second: updated(current.requests_per_second, rate),
             };
-            let command = Command::SetLimits { namespace: namespace.clone(), limits };
-            self.gateway.configs.for_namespace(&namespace).submit(&identity, &command, "", true).await?;
-        } else if instances.is_none() {
+            let set = |only| Command::SetLimits { namespace: namespace.clone(), limits, only };
+            match submit(set(Some(LimitName::of_given([configs, connections, rate])))).await {
+                Err(refusal) if refusal.needs_upgrade() => submit(set(None)).await?,
+                result => result?,
+            };
+        } else if instances.is_none() && history.is_none() {
             return Err(RefusalKind::MissingParameter
                 .with_message(format!("Pass at least one of {}.", PARAMETERS.join(", "))));
         }

@@ -74,7 +74,7 @@ impl Naming {
         let instance_ids = std::mem::take(&mut *self.pending_heartbeats.lock());
         let alive = Operation::Alive { gateway, first: false, heard: format_ranges(&instance_ids) };
         match writer.execute_checked(&alive).await {
-            Ok(Answer::Alive { known, unknown, gateways }) => {
+            Ok(Answer::Alive { known, unknown, gateways, .. }) => {
                 let now = Instant::now();
                 self.heartbeats.lock().retain(|_, heartbeat| heartbeat.is_current(&unknown, now));
                 *self.gateways.lock() = gateways;
