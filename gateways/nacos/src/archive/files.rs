@@ -36,11 +36,15 @@ pub(super) fn decode_path(name: &[u8]) -> String {
     path.trim_start_matches("./").trim_start_matches('/').to_owned()
 }
 
-/// Matches directories, and files that operating systems add.
+/// Matches directories, and files that operating systems, editors and version control add.
 fn is_ignored(path: &str) -> bool {
     let mut parts = path.rsplit('/');
-    matches!(parts.next(), Some("" | ".DS_Store" | "Thumbs.db" | "desktop.ini"))
-        || parts.any(|part| part == "__MACOSX")
+    let name = parts.next().unwrap_or_default();
+    matches!(
+        name,
+        "" | ".DS_Store" | "Thumbs.db" | "desktop.ini" | ".gitignore" | ".gitattributes" | ".gitkeep"
+    ) || name.starts_with("._")
+        || parts.any(|part| matches!(part, "__MACOSX" | ".git" | ".hg" | ".svn" | ".idea" | ".vscode"))
 }
 
 /// Returns the files of an archive, after verifying their checksums.

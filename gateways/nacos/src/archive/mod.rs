@@ -97,6 +97,12 @@ fn read_item(namespace: &str, path: &str, bytes: Vec<u8>, metadata: &mut Metadat
     let [group, data_id] = path.split('/').collect::<Vec<_>>()[..] else {
         return Err("the path does not have the form GROUP/DATA_ID".to_owned());
     };
+    // A stray file beside an export's directory would otherwise turn that into a group.
+    if [Format::Current, Format::Legacy].iter().any(|format| format.file_name() == data_id) {
+        return Err(
+            "the metadata file must be at the top of the archive; pack the directory's content".to_owned()
+        );
+    }
     let config = ConfigName { namespace: namespace.into(), group: group.into(), data_id: data_id.into() };
     let attributes = metadata.claim(&config)?;
     config.check()?;

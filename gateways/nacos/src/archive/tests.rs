@@ -51,6 +51,8 @@ fn repacked_archive_is_read_and_unusable_files_are_refused_individually() {
     let zip = pack(&[
         ("export/.metadata.yml", &metadata),
         ("__MACOSX/export/._g", b"x"),
+        ("._export", b"x"),
+        ("export/.git/config", b"x"),
         ("export/g/.DS_Store", b"x"),
         ("export\\g\\1.10", b"1"),
         ("export/g/cipher-a", b"1"),
@@ -68,6 +70,14 @@ fn repacked_archive_is_read_and_unusable_files_are_refused_individually() {
     let about = items.remove(0).attributes.apply("1.10", Some(stored.clone()));
     assert_eq!(about, About { app: Some("a\u{1}".into()), ..stored });
     assert_eq!(files::decode_path(b"./g\\\xb6\xa9\xb5\xa5"), "g/订单");
+}
+
+#[test]
+fn metadata_file_is_never_published() {
+    let zip = pack(&[("notes.txt", b"x"), ("export/.metadata.yml", b"metadata: []"), ("g/a", b"1")]);
+    let Contents { items, refused } = read(&zip, "dev").unwrap();
+    assert_eq!(items.len(), 1);
+    assert!(refused.iter().any(|(_, reason)| reason.contains("top of the archive")), "{refused:?}");
 }
 
 #[test]

@@ -10,7 +10,10 @@ use crate::naming::ConsumerView;
 use crate::refusal::{Refusal, RefusalKind};
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{Name, RecordType};
-use nacos_rules::{naming::ServiceName, select_for};
+use nacos_rules::{
+    naming::{Instance, ServiceName},
+    select_for,
+};
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -114,8 +117,7 @@ impl Responder {
             Target::Address(address) => response.answers.extend(address_answer(query, address)),
             Target::Service(service) => {
                 let view = self.view(service, client).await.map_err(|_| ResponseCode::ServFail)?;
-                let selected = select_for(&view.view, &[], true, &view.labels);
-                zone.add_instances(query, selected.instances, response);
+                zone.add_instances(query, usable_instances(&view), response);
             }
         }
         response.metadata.authoritative = true;
@@ -139,5 +141,34 @@ impl Responder {
         let key = (service.clone(), view.view.selector.is_some().then_some(client));
         self.views.lock().insert(key, (Instant::now(), view.clone()));
         Ok(view)
+    }
+}
+
+/// Drops the instances without a weight first, so that a selector falls back to others.
+fn usable_instances(ConsumerView { view, labels }: &ConsumerView) -> Vec<Instance> {
+    let mut view = view.clone();
+    if view.instances.iter().any(|instance| instance.weight <= 0.0) {
+        Arc::make_mut(&mut view).instances.retain(|instance| instance.weight > 0.0);
+    }
+    select_for(&view, &[], true, labels).instances
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn selector_passes_over_a_zone_whose_providers_have_no_weight() {
+        let instance = |port, zone, weight| json!({ "ip": "::1", "port": port, "weight": weight, "metadata": { "zone": zone } });
+        let view = json!({
+            "service": { "name": "a" }, "exists": true, "persistent": false, "changed_ms": 0,
+            "selector": "CONSUMER.label.zone = PROVIDER.label.zone",
+            "instances": [instance(1, "east", 0), instance(2, "west", 1)],
+        });
+        let labels = [("zone".to_owned(), "east".to_owned())].into();
+        let usable =
+            usable_instances(&ConsumerView { view: Arc::new(serde_json::from_value(view).unwrap()), labels });
+        assert_eq!(Vec::from_iter(usable.iter().map(|instance| instance.port)), [2]);
     }
 }
