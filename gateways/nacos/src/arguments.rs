@@ -3,12 +3,12 @@
 use crate::callers::Secret;
 use crate::dns;
 use crate::http::HttpOptions;
-use crate::network::Network;
-use crate::nodes::Nodes;
 use crate::partitioning::{GROUPS_MAX, Partitioning};
 use crate::shell::ShellCommand;
+use crate::system::Nodes;
 use crate::text_file;
 use clap::{Parser, Subcommand, value_parser};
+use quorate_nacos_decisions::network::Network;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};

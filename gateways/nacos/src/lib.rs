@@ -26,8 +26,6 @@ mod listeners;
 mod log_throttle;
 mod metrics;
 mod naming;
-mod network;
-mod nodes;
 mod open_files;
 mod partitioning;
 mod profile;
@@ -38,11 +36,13 @@ mod service_info;
 mod service_settings;
 mod setup;
 mod shell;
+mod system;
 mod systemd;
 mod text_file;
 mod unsupported;
 mod upgrade;
 mod upstream;
+mod watched;
 
 #[cfg(any(test, fuzzing))]
 pub use http::fuzz;

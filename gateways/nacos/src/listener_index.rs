@@ -4,8 +4,7 @@ use crate::connections::Connection;
 use crate::guarded::Guarded;
 use crate::profile::sanitize;
 use nacos_rules::listeners::Profile;
-use std::collections::HashMap;
-use std::hash::Hash;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::Notify;
@@ -37,7 +36,7 @@ impl ListenerInfo {
 /// The listeners of one configuration or service.
 #[derive(Debug, Default)]
 struct ListenerSet {
-    listeners: HashMap<u64, (Listener, ListenerInfo)>,
+    listeners: BTreeMap<u64, (Listener, ListenerInfo)>,
     revision: u64,
 }
 
@@ -50,11 +49,11 @@ fn next_revision() -> u64 {
 
 /// The listeners of each configuration name or service name.
 #[derive(Debug)]
-pub(crate) struct ListenerIndex<Name>(Guarded<HashMap<Name, ListenerSet>>);
+pub(crate) struct ListenerIndex<Name>(Guarded<BTreeMap<Name, ListenerSet>>);
 
-impl<Name: Clone + Eq + Hash> ListenerIndex<Name> {
+impl<Name: Clone + Ord> ListenerIndex<Name> {
     pub(crate) fn new() -> Self {
-        Self(Guarded::new(HashMap::new()))
+        Self(Guarded::new(BTreeMap::new()))
     }
 
     /// Adds a listener to `name`, replacing any listener with the same ID.

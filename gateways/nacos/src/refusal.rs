@@ -108,7 +108,7 @@ impl Refusal {
 }
 
 /// Returns whether the cluster refused a request as unauthenticated or unauthorized.
-pub(crate) fn is_auth_error(error: &ClientError) -> bool {
+fn is_auth_error(error: &ClientError) -> bool {
     matches!(error.code, Code::Unauthenticated | Code::PermissionDenied)
 }
 

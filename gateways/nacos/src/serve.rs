@@ -2,13 +2,14 @@
 
 use crate::arguments::{ArgumentError, Arguments};
 use crate::cache::{CacheDirectory, Scope, Snapshot};
-use crate::callers::Callers;
+use crate::callers::{Callers, Secret};
 use crate::connections::{Connection, Socket};
 use crate::gateway::Gateway;
 use crate::grpc::{GrpcService, payload::server_request};
 use crate::log_throttle::LogThrottle;
+use crate::refusal::Refusal;
 use crate::wire::{bi_request_stream_server::BiRequestStreamServer, request_server::RequestServer};
-use crate::{dns, health_checks, http, listeners, open_files, setup, systemd};
+use crate::{dns, http, listeners, open_files, setup, systemd};
 use quorate_client::ClientError;
 use serde_json::json;
 use std::future::pending;
@@ -55,6 +56,9 @@ pub(crate) enum StartError {
     /// The groups cannot be created or found.
     #[error("{0}; {cure}", cure = .0.cure)]
     Cluster(#[from] ClientError),
+    /// The gateway cannot create its own client.
+    #[error(transparent)]
+    Link(#[from] Refusal),
     /// The cache directory cannot be created or locked.
     #[error("cannot use {}: {error}; give each gateway its own writable --cache-dir", path.display())]
     Cache { path: PathBuf, error: io::Error },
@@ -80,31 +84,6 @@ fn open_cache(arguments: &Arguments, callers: &Callers) -> Result<Option<Arc<Cac
     CacheDirectory::open(&path, scope).map(Some).map_err(|error| StartError::Cache { path, error })
 }
 
-/// Starts the background work for the groups and tokens. It ends when the result is dropped.
-fn start_tasks(gateway: &Arc<Gateway>, arguments: &Arguments) -> JoinSet<()> {
-    let mut tasks = JoinSet::new();
-    let address = match arguments.advertised_address() {
-        Some(address) => gateway.advertised.get_or_init(|| address).clone(),
-        None => listeners::display_address(arguments.listen),
-    };
-    for (naming, configs) in gateway.partitions() {
-        tasks.spawn(naming.clone().run());
-        tasks.spawn(configs.clone().run(address.clone()));
-        tasks.spawn(health_checks::run(naming.clone(), arguments.check_network.clone()));
-        tasks.spawn(listeners::report(configs.clone(), naming.clone(), address.clone()));
-        let (naming, gateway) = (naming.clone(), gateway.clone());
-        tasks.spawn(async move {
-            tokio::join!(
-                naming.maintain_lease(&gateway.connections),
-                naming.exchange_addresses(gateway.advertised.get())
-            );
-        });
-    }
-    let gateway = gateway.clone();
-    tasks.spawn(async move { gateway.callers.run_revalidation(&gateway.connections).await });
-    tasks
-}
-
 /// Serves Nacos clients until `stop` is cancelled.
 ///
 /// # Errors
@@ -119,14 +98,15 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
         Ok::<_, StartError>((grpc, dns.map_err(|(address, error)| StartError::Listen { address, error })?))
     };
     let mut other_sockets = Some(bind_others().await?);
-    let callers = Callers::new(arguments.nodes()?, arguments.token()?.as_ref())?;
+    let (nodes, token) = (arguments.nodes()?, arguments.token()?);
+    let client = nodes.client(token.as_ref().map(Secret::reveal))?;
+    let callers = Callers::new(nodes.into_environment(), token.as_ref())?;
     let cache = open_cache(arguments, &callers)?;
     let snapshot = cache.as_ref().and_then(|cache| cache.load());
     // Report readiness before contacting the cluster, so that an unavailable cluster does not fail the
     // systemd unit.
     systemd::notify_ready(stop.clone());
     let tenant = &arguments.tenant;
-    let client = callers.gateway_identity().client().clone();
     let (obstacle_sender, obstacle) = watch::channel("waiting for the cluster".to_owned());
     let report = |message| drop(obstacle_sender.send(message));
     let mut set_up = Box::pin(setup::set_up(&client, tenant, arguments.partitioning(), report));
@@ -163,12 +143,13 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
         snapshot.restore(&gateway);
     }
     if !is_set_up {
-        for (naming, configs) in gateway.partitions() {
-            naming.group.assume_outage();
-            configs.group.assume_outage();
-        }
+        gateway.assume_outage();
     }
-    let mut tasks = start_tasks(&gateway, arguments);
+    let address = match arguments.advertised_address() {
+        Some(address) => gateway.advertised.get_or_init(|| address).clone(),
+        None => listeners::display_address(arguments.listen),
+    };
+    let mut tasks = gateway.start_tasks(&address, &arguments.check_network);
     if let Some(dns) = dns {
         tasks.spawn(dns.serve(gateway.clone()));
     }

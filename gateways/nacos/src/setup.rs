@@ -2,16 +2,16 @@
 
 use crate::partitioning::{DataKind, Partitioning};
 use crate::refusal::UPGRADE_REMEDY;
-use crate::upstream::{is_outage, probe_query};
+use crate::system::is_outage;
+use crate::upstream::probe_query;
 use nacos_rules::config::{CONTENT_BYTES_MAX, LINE_BYTES_MAX};
+use nacos_rules::version::VERSION;
 use quorate_client::{Client, ClientError, Consistency, CreateGroupRequest, Group, GroupLimits, reason};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tonic::Code;
 
-/// The version under which the built-in plugins are uploaded. Increase it when a released component changes.
-const VERSION: u32 = 3;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The longest that a node waits for a plugin to compile. The gateway cannot serve without its plugins anyway.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -41,7 +41,7 @@ fn is_temporary(error: &ClientError) -> bool {
 
 impl DataKind {
     /// Returns the built-in plugin that stores this kind of data.
-    fn component(self) -> &'static [u8] {
+    pub(crate) fn component(self) -> &'static [u8] {
         match self {
             Self::Naming => include_bytes!("../components/naming.wasm"),
             Self::Config => include_bytes!("../components/config.wasm"),

@@ -1,7 +1,7 @@
 //! `quorate-nacos upgrade`: moves groups from earlier built-in plugins to the current ones.
 
 use crate::arguments::{ArgumentError, Arguments};
-use crate::callers::Callers;
+use crate::callers::Secret;
 use crate::partitioning::{DataKind, Partitioning};
 use quorate_client::{Client, ClientError};
 use std::time::Duration;
@@ -26,8 +26,8 @@ pub(crate) enum UpgradeError {
 /// Upgrades one group at a time. Groups that run a newer plugin, or one under another name, are left alone.
 #[expect(clippy::print_stdout, reason = "the output of the command")]
 pub(crate) async fn upgrade(arguments: &Arguments) -> Result<(), UpgradeError> {
-    let callers = Callers::new(arguments.nodes()?, arguments.token()?.as_ref())?;
-    let (client, tenant) = (callers.gateway_identity().client(), arguments.tenant.as_str());
+    let client = &arguments.nodes()?.client(arguments.token()?.as_ref().map(Secret::reveal))?;
+    let tenant = arguments.tenant.as_str();
     let groups = client.list_groups(Some(tenant)).await?;
     let partitioning =
         Partitioning::from_groups(&groups).ok_or_else(|| UpgradeError::NoGroups(tenant.to_owned()))?;

@@ -1,21 +1,13 @@
 //! A bounded map of the newest values that the gateway has read.
 
+use crate::freshness::Origin;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::Duration;
 
 /// Charged for each entry's key and bookkeeping.
 const ENTRY_BYTES: usize = 1024;
-
-/// The state from which a value was read.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Origin {
-    /// The replica's applied log index.
-    pub applied: u64,
-    /// When the read began, if it was linearizable.
-    pub current_at: Option<Instant>,
-}
 
 /// A value whose size in memory can be estimated.
 pub trait Weigh {
@@ -26,7 +18,9 @@ pub trait Weigh {
 struct Entry<Value> {
     value: Arc<Value>,
     applied: u64,
-    stored_at: Instant,
+    stored_at: Duration,
+    /// The index and the time of a change that the value may lack.
+    doubt: Option<(u64, Duration)>,
     last_use: u64,
     bytes: usize,
 }
@@ -40,6 +34,8 @@ pub struct Saved<Key, Value> {
     #[serde(serialize_with = "serialize_shared", deserialize_with = "deserialize_shared")]
     value: Arc<Value>,
     applied: u64,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_doubtful: bool,
 }
 
 fn serialize_shared<T: Serialize, S: Serializer>(value: &Arc<T>, serializer: S) -> Result<S::Ok, S::Error> {
@@ -48,13 +44,6 @@ fn serialize_shared<T: Serialize, S: Serializer>(value: &Arc<T>, serializer: S) 
 
 fn deserialize_shared<'de, T: Deserialize<'de>, D: Deserializer<'de>>(source: D) -> Result<Arc<T>, D::Error> {
     T::deserialize(source).map(Arc::new)
-}
-
-impl<Key: PartialEq, Value: PartialEq> PartialEq for Saved<Key, Value> {
-    /// Ignores the log index, so that reading unchanged data does not rewrite the file.
-    fn eq(&self, other: &Self) -> bool {
-        self.key == other.key && (Arc::ptr_eq(&self.value, &other.value) || self.value == other.value)
-    }
 }
 
 /// The last known value of each key. A value is never replaced by an older one.
@@ -66,11 +55,12 @@ pub struct LastKnown<Key, Value> {
     bytes_max: usize,
     /// Exceeds `bytes_max` if the pinned entries do, so that not every `trim` scans them.
     trim_at_bytes: usize,
+    revision: u64,
 }
 
-impl<Key: Clone + Ord, Value: Weigh> LastKnown<Key, Value> {
+impl<Key: Clone + Ord, Value: Weigh + PartialEq> LastKnown<Key, Value> {
     pub fn new(bytes_max: usize) -> Self {
-        Self { entries: BTreeMap::new(), uses: 0, bytes: 0, bytes_max, trim_at_bytes: bytes_max }
+        Self { entries: BTreeMap::new(), uses: 0, bytes: 0, bytes_max, trim_at_bytes: bytes_max, revision: 0 }
     }
 
     /// Returns a value without counting that as a use.
@@ -78,16 +68,52 @@ impl<Key: Clone + Ord, Value: Weigh> LastKnown<Key, Value> {
         self.entries.get(key).map(|entry| &entry.value)
     }
 
-    /// Returns a value. The caller must not change its size.
-    pub fn get(&mut self, key: &Key) -> Option<&mut Arc<Value>> {
+    pub fn get(&mut self, key: &Key) -> Option<&Arc<Value>> {
         let entry = self.entries.get_mut(key)?;
         self.uses += 1;
         entry.last_use = self.uses;
+        Some(&entry.value)
+    }
+
+    /// Returns a value for a change that keeps its size.
+    pub(crate) fn get_mut(&mut self, key: &Key) -> Option<&mut Arc<Value>> {
+        let entry = self.entries.get_mut(key)?;
+        self.revision += 1;
         Some(&mut entry.value)
     }
 
-    pub fn stored_at(&self, key: &Key) -> Option<Instant> {
+    pub fn stored_at(&self, key: &Key) -> Option<Duration> {
         self.entries.get(key).map(|entry| entry.stored_at)
+    }
+
+    /// Returns a number that increases whenever the result of [`Self::save`] changes, apart from log indexes.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// Records that a key's value has changed at `index`. Returns whether the key is cached.
+    pub fn doubt(&mut self, key: &Key, index: u64, now: Duration) -> bool {
+        let Some(entry) = self.entries.get_mut(key) else { return false };
+        self.revision += u64::from(entry.doubt.is_none());
+        entry.doubt = Some((entry.doubt.map_or(index, |(earlier, _)| index.max(earlier)), now));
+        true
+    }
+
+    pub fn doubt_all(&mut self, index: u64, now: Duration) {
+        for key in Vec::from_iter(self.entries.keys().cloned()) {
+            self.doubt(&key, index, now);
+        }
+    }
+
+    #[must_use]
+    pub fn doubtful(&self) -> Vec<Key> {
+        self.entries.iter().filter(|(_, entry)| entry.doubt.is_some()).map(|(key, _)| key.clone()).collect()
+    }
+
+    /// Whether a value cannot prove anything absent. `floor` is that of the group's watermark.
+    pub fn is_doubtful(&self, key: &Key, floor: u64) -> bool {
+        self.entries.get(key).is_none_or(|entry| entry.doubt.is_some() || entry.applied < floor)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&Key, &Arc<Value>)> {
@@ -95,20 +121,29 @@ impl<Key: Clone + Ord, Value: Weigh> LastKnown<Key, Value> {
     }
 
     /// Stores a value unless a newer one is known, and returns whether it did. Call `trim` afterwards.
-    pub fn store(&mut self, key: Key, value: Arc<Value>, origin: Origin, now: Instant) -> bool {
+    pub fn store(&mut self, key: Key, value: Arc<Value>, origin: Origin, now: Duration) -> bool {
         self.uses += 1;
-        let mut last_use = self.uses;
+        // Changes of a key are noticed only while it is cached.
+        let (mut last_use, mut doubt, mut has_changed) =
+            (self.uses, origin.may_lack_changes.then_some((0, now)), true);
         if let Some(known) = self.entries.get(&key) {
+            let began_after = |time| origin.current_at.is_some_and(|at| at > time);
             // A later linearizable read wins even with a lower index: the group was re-created or restored.
-            if origin.applied < known.applied && origin.current_at.is_none_or(|at| at <= known.stored_at) {
+            if origin.applied < known.applied && !began_after(known.stored_at) {
                 return false;
             }
+            doubt = known.doubt.filter(|&(index, at)| {
+                !began_after(at) && (origin.may_lack_changes || origin.applied < index)
+            });
+            has_changed = doubt != known.doubt || value != known.value;
             self.bytes -= known.bytes;
             last_use = known.last_use;
         }
         let bytes = ENTRY_BYTES + value.bytes();
         self.bytes += bytes;
-        self.entries.insert(key, Entry { value, applied: origin.applied, stored_at: now, last_use, bytes });
+        self.revision += u64::from(has_changed);
+        self.entries
+            .insert(key, Entry { value, applied: origin.applied, stored_at: now, doubt, last_use, bytes });
         true
     }
 
@@ -130,7 +165,7 @@ impl<Key: Clone + Ord, Value: Weigh> LastKnown<Key, Value> {
     }
 
     /// Returns as many entries as fit within the limit.
-    pub fn save(&self) -> Vec<Saved<Key, Value>> {
+    pub fn save(&self, floor: u64) -> Vec<Saved<Key, Value>> {
         let mut bytes = 0;
         let fitting = self.entries.iter().take_while(|(_, entry)| {
             bytes += entry.bytes;
@@ -141,13 +176,19 @@ impl<Key: Clone + Ord, Value: Weigh> LastKnown<Key, Value> {
                 key: key.clone(),
                 value: entry.value.clone(),
                 applied: entry.applied,
+                is_doubtful: self.is_doubtful(key, floor),
             })
             .collect()
     }
 
-    pub fn restore(&mut self, saved: Vec<Saved<Key, Value>>, now: Instant) {
-        for Saved { key, value, applied } in saved {
-            self.store(key, value, Origin { applied, current_at: None }, now);
+    pub fn restore(&mut self, saved: Vec<Saved<Key, Value>>) {
+        for Saved { key, value, applied, is_doubtful } in saved {
+            self.store(
+                key,
+                value,
+                Origin { applied, current_at: None, may_lack_changes: is_doubtful },
+                Duration::ZERO,
+            );
         }
     }
 }
@@ -155,7 +196,6 @@ impl<Key: Clone + Ord, Value: Weigh> LastKnown<Key, Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     impl Weigh for () {
         fn bytes(&self) -> usize {
@@ -163,27 +203,62 @@ mod tests {
         }
     }
 
+    const NOW: Duration = Duration::from_secs(10);
+    const LATER: Duration = Duration::from_secs(11);
+
+    fn store(
+        known: &mut LastKnown<u8, ()>,
+        applied: u64,
+        current_at: Option<Duration>,
+        may_lack_changes: bool,
+    ) -> bool {
+        known.store(0, Arc::new(()), Origin { applied, current_at, may_lack_changes }, NOW)
+    }
+
+    fn restarted(before: &LastKnown<u8, ()>) -> LastKnown<u8, ()> {
+        let mut known = LastKnown::new(ENTRY_BYTES);
+        known.restore(serde_json::from_slice(&serde_json::to_vec(&before.save(0)).unwrap()).unwrap());
+        known
+    }
+
     #[test]
     fn only_a_later_linearizable_read_may_lower_the_index_even_after_a_restart() {
-        let (mut before, mut known, now) =
-            (LastKnown::new(ENTRY_BYTES), LastKnown::new(ENTRY_BYTES), Instant::now());
-        before.store(0, Arc::new(()), Origin { applied: 7, current_at: None }, now);
-        known.restore(serde_json::from_slice(&serde_json::to_vec(&before.save()).unwrap()).unwrap(), now);
-        let mut store =
-            |applied, current_at| known.store(0, Arc::new(()), Origin { applied, current_at }, now);
-        assert!(!store(6, None), "a lagging replica");
-        assert!(!store(6, Some(now)), "an overtaken read");
-        assert!(store(8, None));
-        assert!(store(1, Some(now + Duration::from_secs(1))), "a re-created group");
+        let mut known = LastKnown::new(ENTRY_BYTES);
+        store(&mut known, 7, None, false);
+        let mut known = restarted(&known);
+        assert!(!store(&mut known, 6, None, false), "a lagging replica");
+        assert!(store(&mut known, 8, None, false));
+        assert!(!store(&mut known, 6, Some(NOW), false), "an overtaken read");
+        assert!(store(&mut known, 1, Some(LATER), false), "a re-created group");
+    }
+
+    #[test]
+    fn doubt_lasts_until_a_read_has_the_change_and_only_changes_need_saving() {
+        let mut known = LastKnown::new(ENTRY_BYTES);
+        store(&mut known, 7, Some(NOW), false);
+        let revision = known.revision();
+        store(&mut known, 8, None, true);
+        assert_eq!(
+            (known.is_doubtful(&0, 8), known.is_doubtful(&0, 9), known.revision()),
+            (false, true, revision)
+        );
+        known.doubt(&0, 12, NOW);
+        store(&mut known, 9, Some(NOW), false);
+        store(&mut known, 12, None, true);
+        assert!(
+            known.is_doubtful(&0, 0) && restarted(&known).is_doubtful(&0, 0) && known.revision() > revision
+        );
+        store(&mut known, 12, Some(LATER), true);
+        assert!(!known.is_doubtful(&0, 0));
     }
 
     #[test]
     fn least_recently_used_entries_are_evicted_unless_pinned() {
         let mut known = LastKnown::new(4 * ENTRY_BYTES);
         for key in 0..5 {
-            known.store(key, Arc::new(()), Origin::default(), Instant::now());
+            known.store(key, Arc::new(()), Origin::default(), NOW);
         }
-        assert_eq!(known.save().len(), 4);
+        assert_eq!(known.save(0).len(), 4);
         known.get(&1);
         known.trim(|key| *key == 0);
         assert_eq!(Vec::from_iter(known.iter().map(|(key, _)| *key)), [0, 1, 4]);

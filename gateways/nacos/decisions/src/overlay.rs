@@ -3,8 +3,8 @@
 use crate::heartbeats::heartbeat_interval_ms;
 use crate::last_known::Weigh;
 use nacos_rules::naming::{Address, Instance, ServiceName, ServiceView};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::time::Instant;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 const BYTES_MAX: usize = 512 * 1024 * 1024;
 const NAMESPACE_BYTES_MAX: usize = BYTES_MAX / 4;
@@ -35,11 +35,19 @@ pub enum Change {
     Register {
         instance: Instance,
         timeouts: (u16, u16),
-        heard_at: Instant,
-        is_silent: bool,
+        heard_at: Duration,
+        liveness: Liveness,
     },
     Deregister,
-    /// Not submitted as a removal, because the heartbeats may now go to another gateway.
+}
+
+/// What this gateway concludes from an instance's heartbeats. Other gateways may receive later ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Liveness {
+    Heard,
+    /// It is shown as unhealthy.
+    Silent,
+    /// It is not shown, and neither is its stored copy.
     Expired,
 }
 
@@ -47,8 +55,8 @@ impl Change {
     pub fn instances(&self) -> &[Instance] {
         match self {
             Self::Publish { instances, .. } => instances,
+            Self::Deregister | Self::Register { liveness: Liveness::Expired, .. } => &[],
             Self::Register { instance, .. } => std::slice::from_ref(instance),
-            Self::Deregister | Self::Expired => &[],
         }
     }
 }
@@ -58,6 +66,8 @@ impl Change {
 pub struct Entry<Sender> {
     pub change: Change,
     pub sender: Sender,
+    /// When the gateway accepted it, in milliseconds since the Unix epoch.
+    pub accepted_ms: u64,
     pub sequence: u64,
     bytes: usize,
 }
@@ -66,7 +76,7 @@ pub struct Entry<Sender> {
 #[derive(Debug)]
 pub struct Overlay<Sender> {
     services: BTreeMap<ServiceName, BTreeMap<Owner, Entry<Sender>>>,
-    bytes_by_namespace: HashMap<String, usize>,
+    bytes_by_namespace: BTreeMap<String, usize>,
     bytes: usize,
     /// Increases with every visible change.
     sequence: u64,
@@ -74,7 +84,7 @@ pub struct Overlay<Sender> {
 
 impl<Sender> Default for Overlay<Sender> {
     fn default() -> Self {
-        Self { services: BTreeMap::new(), bytes_by_namespace: HashMap::new(), bytes: 0, sequence: 0 }
+        Self { services: BTreeMap::new(), bytes_by_namespace: BTreeMap::new(), bytes: 0, sequence: 0 }
     }
 }
 
@@ -93,13 +103,17 @@ impl<Sender> Overlay<Sender> {
             .flat_map(|(service, owners)| owners.iter().map(move |(owner, entry)| (service, owner, entry)))
     }
 
-    /// Replaces the owner's earlier change. Fails if that would exceed a size limit.
+    /// Replaces the owner's earlier change.
+    ///
+    /// # Errors
+    /// Fails if that would exceed a size limit.
     pub fn record(
         &mut self,
         service: &ServiceName,
         owner: Owner,
         mut change: Change,
         sender: Sender,
+        accepted_ms: u64,
     ) -> Result<(), Full> {
         let previous = self.get(service, &owner);
         let mut bytes = ENTRY_BYTES + change.instances().iter().map(Weigh::bytes).sum::<usize>();
@@ -118,7 +132,7 @@ impl<Sender> Overlay<Sender> {
         self.bytes = total;
         self.bytes_by_namespace.insert(service.namespace.clone(), in_namespace);
         self.sequence += 1;
-        let entry = Entry { change, sender, sequence: self.sequence, bytes };
+        let entry = Entry { change, sender, accepted_ms, sequence: self.sequence, bytes };
         self.services.entry(service.clone()).or_default().insert(owner, entry);
         Ok(())
     }
@@ -142,7 +156,7 @@ impl<Sender> Overlay<Sender> {
     }
 
     /// Records a heartbeat. Returns the instance's interval in milliseconds, if it is registered here.
-    pub fn record_heartbeat(&mut self, service: &ServiceName, owner: &Owner, now: Instant) -> Option<u64> {
+    pub fn record_heartbeat(&mut self, service: &ServiceName, owner: &Owner, now: Duration) -> Option<u64> {
         let change = &mut self.services.get_mut(service)?.get_mut(owner)?.change;
         let Change::Register { instance, heard_at, .. } = change else { return None };
         *heard_at = now;
@@ -150,24 +164,23 @@ impl<Sender> Overlay<Sender> {
     }
 
     /// Applies the heartbeat timeouts, and returns the services that changed.
-    pub fn expire(&mut self, now: Instant) -> BTreeSet<ServiceName> {
+    pub fn expire(&mut self, now: Duration) -> BTreeSet<ServiceName> {
         let mut changed = BTreeSet::new();
         for (service, owners) in &mut self.services {
             for Entry { change, .. } in owners.values_mut() {
-                let Change::Register { timeouts: (unhealthy_s, gone_s), heard_at, is_silent, .. } = change
+                let Change::Register { timeouts: (unhealthy_s, gone_s), heard_at, liveness, .. } = change
                 else {
                     continue;
                 };
-                let silent_s = now.duration_since(*heard_at).as_secs();
-                if silent_s >= u64::from(*gone_s) {
-                    *change = Change::Expired;
-                } else if *is_silent != (silent_s >= u64::from(*unhealthy_s)) {
-                    *is_silent = !*is_silent;
-                } else {
-                    continue;
+                let next = match now.saturating_sub(*heard_at).as_secs() {
+                    silent_s if silent_s >= u64::from(*gone_s) => Liveness::Expired,
+                    silent_s if silent_s >= u64::from(*unhealthy_s) => Liveness::Silent,
+                    _ => Liveness::Heard,
+                };
+                if std::mem::replace(liveness, next) != next {
+                    self.sequence += 1;
+                    changed.insert(service.clone());
                 }
-                self.sequence += 1;
-                changed.insert(service.clone());
             }
         }
         changed
@@ -191,10 +204,8 @@ impl<Sender> Overlay<Sender> {
             view.instances.drain(..).map(|instance| (instance.address(), instance)).collect();
         let mut shown = stored.clone();
         shown.retain(|_, instance| {
-            let entry = instance
-                .number
-                .and_then(|_| owners.get(&Owner::Heartbeat(instance.ip.clone(), instance.port)));
-            entry.is_none_or(|entry| matches!(entry.change, Change::Expired))
+            instance.number.is_none()
+                || !owners.contains_key(&Owner::Heartbeat(instance.ip.clone(), instance.port))
         });
         let mut entries: Vec<_> = owners.values().collect();
         entries.sort_unstable_by_key(|entry| entry.sequence);
@@ -208,7 +219,7 @@ impl<Sender> Overlay<Sender> {
         }
         for Entry { change, .. } in entries {
             for mut instance in change.instances().iter().cloned() {
-                instance.healthy &= !matches!(change, Change::Register { is_silent: true, .. });
+                instance.healthy &= !matches!(change, Change::Register { liveness: Liveness::Silent, .. });
                 // The stored values may be an operator's overrides, which a registration must not undo.
                 if let Some(stored) = stored.get(&instance.address()) {
                     instance.enabled &= stored.enabled;
@@ -227,7 +238,6 @@ impl<Sender> Overlay<Sender> {
 pub(crate) mod tests {
     use super::*;
     use serde_json::json;
-    use std::time::Duration;
 
     pub(crate) fn view(changed_ms: u64, ports: &[u16]) -> ServiceView {
         let instances: Vec<_> = ports.iter().map(|port| Instance::new("::1", *port)).collect();
@@ -252,7 +262,7 @@ pub(crate) mod tests {
             (8, publish(&[4], &[]), [1, 4]),
             (7, publish(&[], &[4]), [1, 4]),
         ] {
-            overlay.record(&known.service, Owner::Connection(connection), change, ()).unwrap();
+            overlay.record(&known.service, Owner::Connection(connection), change, (), 0).unwrap();
             assert_eq!(overlay.apply(&known.service, Some(&known)), Some(view(1, &expected)));
         }
         for (connection, sequence, remaining) in [(7, 2, 2), (7, 4, 1), (8, 3, 0)] {
@@ -266,36 +276,41 @@ pub(crate) mod tests {
     fn registration_does_not_undo_an_override() {
         let (mut overlay, mut known) = (Overlay::default(), view(1, &[1]));
         (known.instances[0].enabled, known.instances[0].weight) = (false, 0.0);
-        overlay.record(&known.service, Owner::Connection(1), publish(&[1], &[1]), ()).unwrap();
+        overlay.record(&known.service, Owner::Connection(1), publish(&[1], &[1]), (), 0).unwrap();
         assert_eq!(overlay.apply(&known.service, Some(&known)), Some(known));
     }
 
+    pub(crate) fn register(port: u16) -> (Owner, Change) {
+        let (instance, heard_at) = (Instance::new("::1", port), Duration::ZERO);
+        let change = Change::Register { instance, timeouts: (15, 30), heard_at, liveness: Liveness::Heard };
+        (Owner::Heartbeat("::1".to_owned(), port), change)
+    }
+
     #[test]
-    fn instance_without_heartbeats_becomes_unhealthy_and_expires() {
-        let (mut overlay, service, heard_at) = (Overlay::default(), view(0, &[]).service, Instant::now());
-        let (owner, instance) = (Owner::Heartbeat("::1".to_owned(), 1), Instance::new("::1", 1));
-        let change = Change::Register { instance, timeouts: (15, 30), heard_at, is_silent: false };
-        overlay.record(&service, owner.clone(), change, ()).unwrap();
-        for (seconds, beats, healthy) in [(15, false, Some(false)), (20, true, Some(true)), (50, false, None)]
+    fn instance_without_heartbeats_becomes_unhealthy_and_expires_with_its_stored_copy() {
+        let (mut overlay, mut stored, (owner, change)) = (Overlay::default(), view(0, &[1]), register(1));
+        stored.instances[0].number = Some(7);
+        let service = &stored.service;
+        overlay.record(service, owner.clone(), change, (), 0).unwrap();
+        for (seconds, beats, healthy) in
+            [(15, false, Some(false)), (20, true, Some(true)), (50, false, None), (60, true, Some(true))]
         {
-            let now = heard_at + Duration::from_secs(seconds);
-            assert!(!beats || overlay.record_heartbeat(&service, &owner, now).is_some());
+            let now = Duration::from_secs(seconds);
+            assert!(!beats || overlay.record_heartbeat(service, &owner, now).is_some());
             assert_eq!([overlay.expire(now).len(), overlay.expire(now).len()], [1, 0]);
-            assert_eq!(
-                overlay.apply(&service, None).unwrap().instances.first().map(|first| first.healthy),
-                healthy
-            );
+            let shown = overlay.apply(service, Some(&stored)).unwrap();
+            assert_eq!(shown.instances.first().map(|first| first.healthy), healthy);
         }
     }
 
     #[test]
     fn full_namespace_can_withdraw_and_leaves_room_for_others() {
         let (mut overlay, service) = (Overlay::default(), view(0, &[]).service);
-        overlay.record(&service, Owner::Connection(1), publish(&[1], &[]), ()).unwrap();
+        overlay.record(&service, Owner::Connection(1), publish(&[1], &[]), (), 0).unwrap();
         overlay.bytes_by_namespace.insert(service.namespace.clone(), NAMESPACE_BYTES_MAX);
-        assert!(overlay.record(&service, Owner::Connection(2), publish(&[2], &[]), ()).is_err());
-        overlay.record(&service, Owner::Connection(1), publish(&[], &[1]), ()).unwrap();
+        assert!(overlay.record(&service, Owner::Connection(2), publish(&[2], &[]), (), 0).is_err());
+        overlay.record(&service, Owner::Connection(1), publish(&[], &[1]), (), 0).unwrap();
         let other = ServiceName { namespace: "dev".to_owned(), ..service };
-        overlay.record(&other, Owner::Connection(2), publish(&[2], &[]), ()).unwrap();
+        overlay.record(&other, Owner::Connection(2), publish(&[2], &[]), (), 0).unwrap();
     }
 }

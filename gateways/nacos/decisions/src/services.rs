@@ -4,7 +4,8 @@
 //! advances the cached view's `changed_ms`.
 
 use crate::availability::Phase;
-use crate::last_known::{LastKnown, Origin, Saved, Weigh};
+use crate::freshness::Origin;
+use crate::last_known::{LastKnown, Saved, Weigh};
 use crate::overlay::Overlay;
 use nacos_rules::naming::{Instance, ServiceName, ServiceView};
 use nacos_rules::selector::ConsumerLabels;
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::Duration;
 
 const VIEWS_BYTES_MAX: usize = 128 * 1024 * 1024;
 const LISTS_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -47,8 +48,9 @@ impl Weigh for Vec<ServiceName> {
 }
 
 /// A registry's part of the cache file. It omits the overlay, because clients register again after a restart.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct SavedNaming {
+    /// Only release 0.4.0 reads it.
     pub changed_index: u64,
     pub addresses: Vec<String>,
     pub views: Vec<Saved<ServiceName, ServiceView>>,
@@ -79,19 +81,46 @@ impl<Sender> Default for Known<Sender> {
 }
 
 impl<Sender> Known<Sender> {
-    /// Stores a view unless a newer one is known.
-    pub fn store(&mut self, mut view: ServiceView, origin: Origin, now: Instant) {
+    /// Stores a view unless a newer one is known. Returns `false` if its replica may just be too old to have instances.
+    pub fn store(&mut self, mut view: ServiceView, origin: Origin, now: Duration) -> bool {
+        if view.instances.is_empty() && origin.is_behind() {
+            return false;
+        }
         if let Some(cached) = self.views.peek(&view.service) {
             let changed_ms = mem::replace(&mut view.changed_ms, cached.changed_ms);
             view.changed_ms = changed_ms.max(cached.changed_ms + u64::from(view != **cached));
         }
         view.instances.shrink_to_fit();
         self.views.store(view.service.clone(), Arc::new(view), origin, now);
+        true
+    }
+
+    /// Records that a service has changed at `index`. Returns whether its view is cached.
+    pub fn doubt(&mut self, service: &ServiceName, index: u64, now: Duration) -> bool {
+        self.doubt_absence(service, index, now);
+        self.views.doubt(service, index, now)
+    }
+
+    /// Like `doubt`, but only for what denies the service's instances. Returns whether its view does.
+    pub fn doubt_absence(&mut self, service: &ServiceName, index: u64, now: Duration) -> bool {
+        let namespace = &service.namespace;
+        // The registry sorts by its keys, in which a zero byte ends each part, so the order is that of the names.
+        if self.lists.peek(namespace).is_some_and(|names| names.binary_search(service).is_err()) {
+            self.lists.doubt(namespace, index, now);
+        }
+        self.views.peek(service).is_some_and(|view| view.instances.is_empty())
+            && self.views.doubt(service, index, now)
+    }
+
+    /// Returns a number that increases whenever there is something new to save.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.views.revision() + self.lists.revision() + self.labels.revision()
     }
 
     /// Advances a service's timestamp, after a change that the registry did not make.
     pub fn touch(&mut self, service: &ServiceName, now_ms: u64) {
-        if let Some(view) = self.views.get(service).map(Arc::make_mut) {
+        if let Some(view) = self.views.get_mut(service).map(Arc::make_mut) {
             view.changed_ms = now_ms.max(view.changed_ms + 1);
         }
     }
@@ -108,8 +137,17 @@ impl<Sender> Known<Sender> {
         if phase == Phase::Outage || self.views.peek(service).is_some() { self.shown(service) } else { None }
     }
 
-    /// Returns a namespace's last list of services, plus those that have become known otherwise.
-    pub fn list(&mut self, namespace: &str) -> Option<Vec<ServiceName>> {
+    /// Like `shown_in`, but without an empty view that may be wrong. `floor` is that of the group's watermark.
+    pub fn answer(&mut self, phase: Phase, floor: u64, service: &ServiceName) -> Option<Arc<ServiceView>> {
+        let shown = self.shown_in(phase, service)?;
+        (!shown.instances.is_empty() || !self.views.is_doubtful(service, floor)).then_some(shown)
+    }
+
+    /// Returns a namespace's last list of services, unless it may lack one, plus those that have become known otherwise.
+    pub fn list(&mut self, floor: u64, namespace: &str) -> Option<Vec<ServiceName>> {
+        if self.lists.is_doubtful(&namespace.to_owned(), floor) {
+            return None;
+        }
         let listed = self.lists.get(&namespace.to_owned())?.iter();
         let cached = self.views.iter().filter(|(_, view)| view.exists).map(|(service, _)| service);
         let all = listed.chain(cached).chain(self.overlay.entries().map(|(service, ..)| service));
@@ -127,26 +165,45 @@ mod tests {
     #[test]
     fn partial_list_is_shown_only_in_an_outage() {
         let (mut known, service) = (Known::default(), view(0, &[]).service);
-        known.overlay.record(&service, Owner::Connection(1), publish(&[2], &[]), ()).unwrap();
+        known.overlay.record(&service, Owner::Connection(1), publish(&[2], &[]), (), 0).unwrap();
         let counts = |known: &mut Known<()>| {
             [Phase::Available, Phase::Suspect, Phase::Outage]
                 .map(|phase| known.shown_in(phase, &service).map(|shown| shown.instances.len()))
         };
         assert_eq!(counts(&mut known), [None, None, Some(1)]);
-        known.store(view(100, &[1]), Origin::default(), Instant::now());
+        known.store(view(100, &[1]), Origin::default(), Duration::ZERO);
         assert_eq!(counts(&mut known), [Some(2); 3]);
+    }
+
+    #[test]
+    fn absence_is_no_answer_after_a_change_or_from_a_replica_that_is_behind() {
+        let (mut known, service, now) = (Known::<()>::default(), view(0, &[]).service, Duration::ZERO);
+        let answers = |known: &mut Known<()>, floor| {
+            (known.answer(Phase::Outage, floor, &service).is_some(), known.list(floor, "public").is_some())
+        };
+        let store = |known: &mut Known<()>, applied, may_lack_changes| {
+            let origin = Origin { applied, current_at: None, may_lack_changes };
+            known.store(view(0, &[]), origin, now);
+            known.lists.store("public".to_owned(), Arc::default(), origin, now);
+        };
+        store(&mut known, 4, true);
+        assert_eq!(answers(&mut known, 0), (false, false));
+        store(&mut known, 5, false);
+        assert_eq!([5, 6].map(|floor| answers(&mut known, floor)), [(true, true), (false, false)]);
+        known.doubt(&service, 6, now);
+        assert_eq!(answers(&mut known, 0), (false, false));
     }
 
     #[test]
     fn timestamp_grows_through_an_outage_even_if_the_registrys_clock_is_behind() {
         let (mut known, service, owner) = (Known::default(), view(0, &[]).service, Owner::Connection(1));
         let store = |known: &mut Known<()>, view: ServiceView, applied| {
-            known.store(view, Origin { applied, current_at: None }, Instant::now());
+            known.store(view, Origin { applied, ..Origin::default() }, Duration::ZERO);
             Arc::unwrap_or_clone(known.shown(&service).unwrap())
         };
-        assert_eq!((known.shown(&service), known.list("public")), (None, None), "unknown, not empty");
+        assert_eq!((known.shown(&service), known.list(0, "public")), (None, None), "unknown, not empty");
         assert_eq!(store(&mut known, view(100, &[1]), 5), view(100, &[1]));
-        known.overlay.record(&service, owner.clone(), publish(&[2], &[]), ()).unwrap();
+        known.overlay.record(&service, owner.clone(), publish(&[2], &[]), (), 0).unwrap();
         known.touch(&service, 900);
         assert_eq!(store(&mut known, view(90, &[]), 4), view(900, &[1, 2]), "a lagging replica");
         assert_eq!(store(&mut known, view(200, &[2, 3]), 6), view(901, &[2, 3]));

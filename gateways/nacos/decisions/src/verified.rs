@@ -1,6 +1,5 @@
 //! Describes verified tokens, and decides what they permit without asking the cluster.
 
-use crate::token_digest::SecretDigest;
 use quorate_proto::v1::{Token, TokenRole};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -17,13 +16,6 @@ pub struct Verified {
     role: i32,
     /// Whether each granted namespace is writable.
     namespaces: BTreeMap<String, bool>,
-}
-
-/// The callers' part of the cache file.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct SavedCallers {
-    pub refuses_anonymous: Option<bool>,
-    pub tokens: Vec<(SecretDigest, Verified)>,
 }
 
 impl From<Token> for Verified {
@@ -63,14 +55,14 @@ impl Verified {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
     fn token(tenant: &str, role: TokenRole) -> Verified {
         Token { tenant: tenant.to_owned(), role: role.into(), ..Token::default() }.into()
     }
 
-    fn limited(namespace: &str, writable: bool) -> Verified {
+    pub(crate) fn limited(namespace: &str, writable: bool) -> Verified {
         Verified {
             namespaces: [(namespace.to_owned(), writable)].into(),
             ..token("nacos", TokenRole::Namespaces)

@@ -54,6 +54,12 @@ impl Versions {
         (found.is_some() || self.is_complete).then_some(found)
     }
 
+    /// Like `select`, but a doubtful copy does not prove absence.
+    #[must_use]
+    pub fn answer(&self, wanted: Wanted<'_>, is_doubtful: bool) -> Option<Option<&Version>> {
+        self.select(wanted).filter(|found| found.is_some() || !is_doubtful)
+    }
+
     /// Returns a copy that agrees with the plugin's answer `found`.
     pub fn corrected(&self, wanted: Wanted<'_>, found: Option<&Version>) -> Self {
         let rank = found.map(|(head, _)| precedence(head));

@@ -8,14 +8,13 @@ use crate::log_throttle::LogThrottle;
 use crate::partitioning::Partitioning;
 use file::CacheFile;
 use quorate_nacos_decisions::services::SavedNaming;
-use quorate_nacos_decisions::verified::SavedCallers;
+use quorate_nacos_decisions::trust::{SavedCallers, Trust};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
 
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -37,7 +36,7 @@ impl Scope {
 }
 
 /// The content of the cache file.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Snapshot {
     scope: Scope,
     callers: SavedCallers,
@@ -45,9 +44,10 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
-    fn take(gateway: &Gateway, scope: Scope) -> Self {
+    pub(crate) fn take(gateway: &Gateway, scope: Scope) -> Self {
         let partitions = gateway.partitions().map(|(naming, configs)| (naming.save(), configs.save()));
-        Self { scope, callers: gateway.callers.save(), partitions: partitions.collect() }
+        let callers = gateway.callers.trust().save();
+        Self { scope, callers, partitions: partitions.collect() }
     }
 
     pub(crate) fn partitioning(&self) -> Partitioning {
@@ -56,7 +56,7 @@ impl Snapshot {
 
     /// Fills a new gateway that has the same partitioning.
     pub(crate) fn restore(self, gateway: &Gateway) {
-        gateway.callers.restore(self.callers);
+        *gateway.callers.trust() = Trust::restore(self.callers);
         for ((naming, configs), (saved_naming, saved_configs)) in gateway.partitions().zip(self.partitions) {
             naming.restore(saved_naming);
             configs.restore(saved_configs);
@@ -94,26 +94,44 @@ impl CacheDirectory {
         }
     }
 
-    /// Saves changes periodically, and a last time when the gateway stops.
     pub(crate) async fn keep_saving(self: Arc<Self>, gateway: Arc<Gateway>) {
-        let (mut saved, mut log_throttle, mut is_last) = (None, LogThrottle::default(), false);
-        while !is_last {
-            is_last = gateway.stopping.run_until_cancelled(sleep(SAVE_INTERVAL)).await.is_none();
-            let (cache, gateway, previous) = (self.clone(), gateway.clone(), saved.take());
-            let save = spawn_blocking(move || -> io::Result<Snapshot> {
-                let snapshot = Snapshot::take(&gateway, cache.scope.clone());
-                if previous.as_ref() != Some(&snapshot) {
-                    cache.file.write(&snapshot)?;
-                }
-                Ok(snapshot)
-            });
-            match save.await.unwrap_or_else(|error| Err(error.into())) {
-                Ok(snapshot) => saved = Some(snapshot),
-                Err(error) if log_throttle.should_log() => {
-                    tracing::warn!(path = %self.file.path.display(), "failed to save the cache: {error}");
-                }
-                Err(_) => {}
+        let save = || {
+            let (cache, gateway) = (self.clone(), gateway.clone());
+            async move {
+                let path = cache.file.path.clone();
+                let saved =
+                    spawn_blocking(move || cache.file.write(&Snapshot::take(&gateway, cache.scope.clone())))
+                        .await;
+                saved
+                    .unwrap_or_else(|error| Err(error.into()))
+                    .map_err(|error| format!("{}: {error}", path.display()))
             }
+        };
+        save_changes(&gateway, save).await;
+    }
+}
+
+/// Calls `save` if the cache has changed: periodically, when a token loses
+/// permissions, and a last time when the gateway stops.
+pub(crate) async fn save_changes<F: Future<Output = Result<(), String>>>(
+    gateway: &Gateway,
+    save: impl Fn() -> F,
+) {
+    let (mut saved, mut log_throttle, mut is_last) = (None, LogThrottle::default(), false);
+    while !is_last {
+        let due =
+            gateway.callers.environment.timeout(SAVE_INTERVAL, gateway.callers.trust_withdrawn.notified());
+        is_last = gateway.stopping.run_until_cancelled(due).await.is_none();
+        let partitions =
+            gateway.partitions().map(|(naming, configs)| (naming.revision(), configs.revision()));
+        let revision = Some((Vec::from_iter(partitions), gateway.callers.trust().revision()));
+        if saved == revision {
+            continue;
+        }
+        match save().await {
+            Ok(()) => saved = revision,
+            Err(error) if log_throttle.should_log() => tracing::warn!("failed to save the cache in {error}"),
+            Err(_) => {}
         }
     }
 }

@@ -7,26 +7,29 @@ mod secret;
 pub(crate) use secret::Secret;
 
 use crate::connections::Connections;
-use crate::environment::unix_ms;
+use crate::environment::{Cause, Environment, Failure, Link};
 use crate::guarded::Guarded;
-use crate::nodes::Nodes;
-use crate::refusal::{Refusal, RefusalKind, is_auth_error};
-use crate::upstream::{Group, Identity, is_outage};
+use crate::refusal::{Refusal, RefusalKind};
+use crate::upstream::{Group, Identity};
 use nacos_rules::config::By;
-use quorate_client::{Client, ClientError, Token, mask_tokens};
+use quorate_client::{Token, mask_tokens};
 use quorate_nacos_decisions::availability::Phase;
 use quorate_nacos_decisions::token_digest::SecretDigest;
-use quorate_nacos_decisions::verified::{SavedCallers, Verified};
-use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use quorate_nacos_decisions::trust::Trust;
+use quorate_nacos_decisions::verified::Verified;
+use std::collections::BTreeMap;
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::sync::Notify;
 
 /// How often cached tokens are revalidated. As on a node, a revoked token must lose its open connections
 /// within five seconds.
 const REVALIDATION_INTERVAL: Duration = Duration::from_secs(2);
 /// An identity without a connection is evicted from the cache after this long without a request.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
+/// The same for callers without a token. It is short, because the cluster lists the gateway's anonymous checks for an
+/// operator who is about to require tokens.
+const ANONYMOUS_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a surviving node has to object to a known caller during an outage.
 const OUTAGE_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -50,38 +53,48 @@ impl From<Caller> for By {
 /// The identities of all callers, cached by token.
 #[derive(Debug)]
 pub(crate) struct Callers {
-    nodes: Nodes,
+    pub(crate) environment: Arc<dyn Environment>,
     /// The gateway's own identity.
     gateway_identity: Arc<Identity>,
     /// The identity shared by all callers without a token.
     anonymous: Arc<Identity>,
-    /// Whether the cluster refuses callers without a token, or `None` until that has been checked.
-    refuses_anonymous: Guarded<Option<bool>>,
-    by_token: Guarded<HashMap<SecretDigest, Arc<Identity>>>,
-    /// The tokens from the cache file. They cannot be revalidated until a client presents them, so they are
-    /// forgotten like idle identities.
-    restored: Guarded<BTreeMap<SecretDigest, Verified>>,
+    by_token: Guarded<BTreeMap<SecretDigest, Arc<Identity>>>,
+    trust: Guarded<Trust>,
+    /// Notified when the cache file must be saved at once, because it grants too much.
+    pub(crate) trust_withdrawn: Notify,
     /// The cluster counts as unavailable while all of these groups are.
     pub(crate) groups: Vec<Arc<Group>>,
 }
 
+fn is_refusal(failure: &Failure) -> bool {
+    failure.refusal.kind == RefusalKind::Forbidden
+}
+
+fn unverified() -> Refusal {
+    RefusalKind::Unavailable.with_message(
+        "this gateway has not verified the token, or it has expired; retry when the cluster is available",
+    )
+}
+
 impl Callers {
-    /// Creates an empty cache for the cluster at `nodes`. `gateway_token` is the gateway's own token, if it
-    /// has one.
-    pub(crate) fn new(nodes: Nodes, gateway_token: Option<&Secret>) -> Result<Self, ClientError> {
-        let gateway_identity = Identity::new(nodes.client(gateway_token.map(Secret::reveal))?, None);
+    /// `gateway_token` is the gateway's own token, if it has one.
+    pub(crate) fn new(
+        environment: Arc<dyn Environment>,
+        gateway_token: Option<&Secret>,
+    ) -> Result<Self, Refusal> {
+        let gateway_identity = Identity::new(environment.connect(gateway_token.map(Secret::reveal))?, None);
         let anonymous = match gateway_token {
             None => gateway_identity.clone(),
-            Some(_) => Identity::new(nodes.client(None)?, None),
+            Some(_) => Identity::new(environment.connect(None)?, None),
         };
         Ok(Self {
-            nodes,
+            environment,
             gateway_identity,
             anonymous,
-            refuses_anonymous: Guarded::default(),
-            restored: Guarded::default(),
-            groups: Vec::new(),
             by_token: Guarded::default(),
+            trust: Guarded::default(),
+            trust_withdrawn: Notify::new(),
+            groups: Vec::new(),
         })
     }
 
@@ -89,31 +102,27 @@ impl Callers {
         &self.gateway_identity
     }
 
-    pub(crate) fn save(&self) -> SavedCallers {
-        let mut tokens = self.restored.lock().clone();
-        tokens.extend(
-            self.by_token.lock().iter().filter_map(|(digest, identity)| Some((*digest, identity.token()?))),
-        );
-        SavedCallers {
-            refuses_anonymous: *self.refuses_anonymous.lock(),
-            tokens: tokens.into_iter().collect(),
+    pub(crate) fn trust(&self) -> MutexGuard<'_, Trust> {
+        let has_had_quorum = self.groups.iter().any(|group| group.watermark.lock().is_established());
+        let mut trust = self.trust.lock();
+        if has_had_quorum && trust.record_quorum() {
+            self.trust_withdrawn.notify_one();
         }
-    }
-
-    pub(crate) fn restore(&self, saved: SavedCallers) {
-        *self.refuses_anonymous.lock() = saved.refuses_anonymous;
-        self.restored.lock().extend(saved.tokens);
+        trust
     }
 
     fn is_cut_off(&self) -> bool {
         !self.groups.is_empty() && self.groups.iter().all(|group| group.phase() == Phase::Outage)
     }
 
-    /// Asks a node to describe the client's token.
-    async fn describe(&self, client: &Client) -> Result<Option<Token>, ClientError> {
-        let client =
-            if self.is_cut_off() { client.with_deadline(OUTAGE_CHECK_TIMEOUT) } else { client.clone() };
-        client.caller().await
+    /// Whether an outage makes the gateway refuse every caller.
+    pub(crate) fn admits_nobody(&self) -> bool {
+        self.is_cut_off() && self.trust().admits_nobody(self.has_token())
+    }
+
+    /// Asks a node to describe the link's token.
+    async fn describe(&self, link: &dyn Link) -> Result<Option<Token>, Failure> {
+        link.caller(self.is_cut_off().then_some(OUTAGE_CHECK_TIMEOUT)).await
     }
 
     /// Returns the identity for a credential. As on a node, a credential without the token prefix counts as
@@ -128,53 +137,91 @@ impl Callers {
             Some(cached) => cached,
             None => Box::pin(self.verify(text, digest)).await?,
         };
-        if identity.is_expired(unix_ms()) {
+        if identity.is_expired(self.environment.unix_ms()) {
             return Err(RefusalKind::Forbidden.with_message("the token has expired; log in with a new one"));
         }
-        identity.mark_used();
+        identity.mark_used(self.environment.now());
         Ok(identity)
     }
 
     async fn verify(&self, text: &str, digest: SecretDigest) -> Result<Arc<Identity>, Refusal> {
-        let restored = self.restored.lock().get(&digest).cloned();
-        // A node without a quorum may have missed a revocation.
-        if restored.is_none() && self.is_cut_off() {
-            return Err(RefusalKind::Unavailable.with_message(
-                "this gateway has not verified the token, or it has expired; retry when the cluster is available",
-            ));
+        let known = || self.trust().known(&digest).cloned();
+        if self.is_cut_off() && known().is_none() {
+            return Err(unverified());
         }
-        let client = self.nodes.client(Some(text))?;
-        let token = match self.describe(&client).await {
-            Ok(token) => token.map(Verified::from),
-            Err(error) if restored.is_some() && is_outage(&error) => restored,
-            Err(error) => {
-                if is_auth_error(&error) {
-                    self.restored.lock().remove(&digest);
+        let link = self.environment.connect(Some(text))?;
+        let token = match self.describe(&*link).await {
+            Ok(None) => None,
+            Ok(Some(described)) => {
+                Some(self.judge(&*link, digest, described.into()).await.ok_or_else(unverified)?)
+            }
+            Err(failure) if failure.cause == Cause::Outage => {
+                let known = known().ok_or(failure)?;
+                Some(self.trust().record_description(digest, known, false).ok_or_else(unverified)?)
+            }
+            Err(failure) => {
+                if is_refusal(&failure) {
+                    self.revoke(&digest);
                 }
-                return Err(error.into());
+                return Err(failure.into());
             }
         };
-        Ok(self.by_token.lock().entry(digest).or_insert(Identity::new(client, token)).clone())
+        Ok(self.by_token.lock().entry(digest).or_insert(Identity::new(link, token)).clone())
+    }
+
+    /// Returns the permissions of a token that a node has just described, if it has any.
+    async fn judge(&self, link: &dyn Link, digest: SecretDigest, described: Verified) -> Option<Verified> {
+        let needs_quorum = self.trust().needs_quorum(&digest, &described);
+        // The node may have caught up while the quorum was awaited.
+        let has_quorum = needs_quorum && self.has_quorum().await && self.describe(link).await.is_ok();
+        self.trust().record_description(digest, described, has_quorum)
+    }
+
+    /// Asks the groups until one answers. It waits for an election.
+    async fn has_quorum(&self) -> bool {
+        let mut groups = self.groups.clone();
+        groups.sort_by_cached_key(|group| group.phase() != Phase::Available);
+        for group in groups {
+            if group.change(group.probe(&self.gateway_identity)).await.is_ok() {
+                return true;
+            }
+        }
+        false
+    }
+
+    fn revoke(&self, digest: &SecretDigest) {
+        self.by_token.lock().remove(digest);
+        if self.trust().forget(digest) {
+            self.trust_withdrawn.notify_one();
+        }
     }
 
     async fn anonymous(&self) -> Result<Arc<Identity>, Refusal> {
-        self.anonymous.mark_used();
-        if !self.has_token() {
-            return Ok(self.anonymous.clone());
-        }
-        let cached = *self.refuses_anonymous.lock();
-        let is_refused = match cached {
+        self.anonymous.mark_used(self.environment.now());
+        let known = self.trust().refuses_anonymous();
+        let is_refused = match known {
             Some(is_refused) => is_refused,
-            None => match self.describe(self.anonymous.client()).await {
-                Err(error) if !is_auth_error(&error) => return Err(error.into()),
-                result => *self.refuses_anonymous.lock().insert(result.is_err()),
-            },
+            None => self.has_token() && self.check_anonymous().await?,
         };
         if is_refused {
             return Err(RefusalKind::Forbidden
                 .with_message("authentication required; log in with a username and password"));
         }
         Ok(self.anonymous.clone())
+    }
+
+    /// Asks a node whether it refuses callers without a token.
+    async fn check_anonymous(&self) -> Result<bool, Failure> {
+        let is_refused = match self.describe(self.anonymous.link()).await {
+            Err(failure) if !is_refusal(&failure) => return Err(failure),
+            result => result.is_err(),
+        };
+        let mut trust = self.trust();
+        if is_refused && trust.refuses_anonymous() == Some(false) {
+            self.trust_withdrawn.notify_one();
+        }
+        trust.set_refuses_anonymous(Some(is_refused));
+        Ok(is_refused)
     }
 
     /// Returns whether the gateway has its own token.
@@ -196,8 +243,8 @@ impl Callers {
             Some(name) if name == user => Ok(identity),
             Some(_) => Err(invalid_login()),
             // A cluster without authentication has no users, so it accepts any login.
-            None => match self.describe(identity.client()).await {
-                Err(error) if is_auth_error(&error) => Err(invalid_login()),
+            None => match self.describe(identity.link()).await {
+                Err(failure) if is_refusal(&failure) => Err(invalid_login()),
                 Ok(_) | Err(_) => Ok(identity),
             },
         }
@@ -206,34 +253,32 @@ impl Callers {
     /// Revalidates cached tokens periodically, and disconnects clients whose token is invalid or has lost
     /// permissions. Never returns.
     pub(crate) async fn run_revalidation(&self, connections: &Connections) {
-        let mut ticks = interval(REVALIDATION_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut available_for = Duration::ZERO;
         loop {
-            ticks.tick().await;
+            let next_round = self.environment.now() + REVALIDATION_INTERVAL;
             // Idle callers are kept during an outage, because they could not be verified again.
-            let may_forget = self.groups.iter().any(|group| group.phase() == Phase::Available);
-            if may_forget {
-                available_for += REVALIDATION_INTERVAL;
-            }
-            if available_for >= IDLE_TIMEOUT {
-                self.restored.lock().clear();
-            }
-            // The cluster lists its anonymous callers for an operator who is about to require tokens. To stay
-            // off that list, the gateway sends this anonymous check only while it has anonymous clients.
-            let is_used = Arc::strong_count(&self.anonymous) > 1
-                || self.anonymous.was_used_within(2 * REVALIDATION_INTERVAL);
-            if is_used && self.has_token() {
-                if let Some(is_refused) = self.is_revoked(&self.anonymous).await {
-                    *self.refuses_anonymous.lock() = Some(is_refused);
-                    if is_refused {
-                        connections.close_for_identity(&self.anonymous);
-                    }
-                }
-            } else if may_forget && !self.anonymous.was_used_within(IDLE_TIMEOUT) {
-                *self.refuses_anonymous.lock() = None;
-            }
-            self.revalidate_tokens(connections, may_forget).await;
+            let may_forget = self
+                .groups
+                .iter()
+                .any(|group| group.phase() == Phase::Available && group.watermark.lock().is_established());
+            tokio::join!(
+                self.revalidate_anonymous(connections, may_forget),
+                self.revalidate_tokens(connections, may_forget)
+            );
+            self.environment.sleep_until(next_round).await;
+        }
+    }
+
+    async fn revalidate_anonymous(&self, connections: &Connections, may_forget: bool) {
+        // Any other reference belongs to a connection or a request.
+        let is_idle = Arc::strong_count(&self.anonymous) == 1
+            && !self.anonymous.was_used_within(ANONYMOUS_IDLE_TIMEOUT, self.environment.now());
+        let is_known = self.trust().refuses_anonymous().is_some();
+        if is_idle && may_forget {
+            self.trust().set_refuses_anonymous(None);
+        } else if (is_known || !self.has_token() || self.is_cut_off())
+            && self.check_anonymous().await.unwrap_or(false)
+        {
+            connections.close_for_identity(&self.anonymous);
         }
     }
 
@@ -241,28 +286,34 @@ impl Callers {
         let cached = self.by_token.lock().clone();
         let mut is_reachable = true;
         for (digest, identity) in cached {
-            // Any reference other than this clone and the map's belongs to a connection or a request.
-            let is_idle = Arc::strong_count(&identity) <= 2 && !identity.was_used_within(IDLE_TIMEOUT);
             // One timeout per round, so that expiry is noticed in time without a node.
-            let verdict = if is_reachable { self.is_revoked(&identity).await } else { None };
-            is_reachable = verdict.is_some() || !self.is_cut_off();
-            let is_revoked = verdict == Some(true) || identity.is_expired(unix_ms());
+            let described = if is_reachable { Some(self.describe(identity.link()).await) } else { None };
+            let (mut is_revoked, mut has_lost) = (identity.is_expired(self.environment.unix_ms()), false);
+            match described {
+                Some(Ok(Some(described))) => {
+                    match self.judge(identity.link(), digest, described.into()).await {
+                        Some(token) => has_lost = identity.update(token),
+                        None => is_revoked = true,
+                    }
+                }
+                Some(Err(failure)) if is_refusal(&failure) => is_revoked = true,
+                Some(Err(_)) => is_reachable = !self.is_cut_off(),
+                Some(Ok(None)) | None => {}
+            }
+            // Any reference other than this clone and the map's belongs to a connection or a request.
             if is_revoked {
+                self.revoke(&digest);
+            } else if may_forget
+                && Arc::strong_count(&identity) <= 2
+                && !identity.was_used_within(IDLE_TIMEOUT, self.environment.now())
+            {
+                self.by_token.lock().remove(&digest);
+                self.trust().forget(&digest);
+            }
+            if is_revoked || has_lost {
+                self.trust_withdrawn.notify_one();
                 connections.close_for_identity(&identity);
             }
-            if is_revoked || is_idle && may_forget {
-                self.restored.lock().remove(&digest);
-                self.by_token.lock().remove(&digest);
-            }
-        }
-    }
-
-    /// Returns whether the cluster now refuses the identity or has reduced its permissions, or `None` if no
-    /// node can tell.
-    async fn is_revoked(&self, identity: &Identity) -> Option<bool> {
-        match self.describe(identity.client()).await {
-            Ok(token) => Some(token.is_some_and(|token| identity.update(token.into()))),
-            Err(error) => is_auth_error(&error).then_some(true),
         }
     }
 }

@@ -6,15 +6,15 @@ use crate::upstream::{Identity, Read, parse_reply, unless_forbidden};
 use nacos_rules::config::{ConfigName, Query};
 use nacos_rules::gray::{Gray, Labels};
 use nacos_rules::limits::Limits;
-use quorate_nacos_decisions::last_known::{Origin, Saved};
+use quorate_nacos_decisions::freshness::Origin;
+use quorate_nacos_decisions::last_known::Saved;
 use quorate_nacos_decisions::versions::{Version, Versions, Wanted};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use std::time::Duration;
 
 pub(super) const CACHE_BYTES_MAX: usize = 128 * 1024 * 1024;
 const REFRESH_INTERVAL: Duration = Duration::from_millis(200);
@@ -23,28 +23,34 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const LISTEN_READ_TIME: Duration = Duration::from_millis(400);
 
 /// A `config` group's part of the cache file.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SavedConfigs {
+    /// Only release 0.4.0 reads it.
     changed_index: u64,
     limits: BTreeMap<String, Limits>,
     configs: Vec<Saved<ConfigName, Versions>>,
 }
 
 impl Configs {
+    /// Returns a value that differs whenever there is something new to save.
+    pub(crate) fn revision(&self) -> (u64, u64, BTreeMap<String, Limits>) {
+        (self.group.floor(), self.cache.lock().revision(), self.admission.limits())
+    }
+
     pub(crate) fn save(&self) -> SavedConfigs {
-        let (changed_index, limits) = (self.group.changed_index(), self.admission.limits());
-        SavedConfigs { changed_index, limits, configs: self.cache.lock().save() }
+        let (changed_index, limits) = (self.group.watermark.lock().index(), self.admission.limits());
+        let floor = self.group.floor();
+        SavedConfigs { changed_index, limits, configs: self.cache.lock().save(floor) }
     }
 
     pub(crate) fn restore(&self, saved: SavedConfigs) {
-        self.group.set_changed_index(saved.changed_index);
         self.admission.set_limits(saved.limits);
-        self.cache.lock().restore(saved.configs, Instant::now());
+        self.cache.lock().restore(saved.configs);
     }
 
     fn store(&self, config: &ConfigName, versions: Versions, origin: Origin) {
         let mut cache = self.cache.lock();
-        cache.store(config.clone(), Arc::new(versions), origin, Instant::now());
+        cache.store(config.clone(), Arc::new(versions), origin, self.group.now());
         cache.trim(|_| false);
     }
 
@@ -82,21 +88,23 @@ impl Configs {
             match self.group.read(identity, &Query::Grays { config: config.clone() }, read).await {
                 Err(refusal) if refusal.needs_upgrade() => Vec::new(),
                 result => {
-                    let (reply, Origin { applied, .. }) = result?;
-                    origin.applied = origin.applied.min(applied);
+                    let (reply, later) = result?;
+                    origin = origin.combine(later);
                     parse_reply(&reply)?
                 }
             };
         for gray in grays {
             let Some(rule) = gray.head.gray else { continue };
             let get = Query::GetGray { config: config.clone(), gray: rule.name() };
-            let (reply, Origin { applied, .. }) = self.group.read(identity, &get, read).await?;
-            origin.applied = origin.applied.min(applied);
+            let (reply, later) = self.group.read(identity, &get, read).await?;
+            origin = origin.combine(later);
             all.extend(parse_version(&reply)?);
         }
-        let is_complete = !self.group.is_behind(origin);
-        // A replica that is behind cannot improve on a copy that was kept current.
-        if is_complete || self.cache.lock().peek(config).is_none_or(|cached| !cached.is_complete) {
+        let is_complete = !origin.is_behind();
+        // A replica that is behind cannot improve on a copy that was kept current, unless that has no content.
+        let improves =
+            |cached: &Arc<Versions>| !cached.is_complete || (cached.all.is_empty() && !all.is_empty());
+        if is_complete || self.cache.lock().peek(config).is_none_or(improves) {
             self.store(config, Versions { all, is_complete }, origin);
             if read != Read::Current {
                 self.refresh_due.lock().insert(config.clone());
@@ -106,8 +114,9 @@ impl Configs {
     }
 
     fn cached(&self, config: &ConfigName, wanted: Wanted<'_>) -> Option<Option<Version>> {
-        let versions = self.cache.lock().get(config).cloned()?;
-        versions.select(wanted).map(Option::<&Version>::cloned)
+        let (floor, mut cache) = (self.group.floor(), self.cache.lock());
+        let is_doubtful = cache.is_doubtful(config, floor);
+        cache.get(config)?.answer(wanted, is_doubtful).map(Option::<&Version>::cloned)
     }
 
     /// Returns the newer of the cached version and a surviving replica's.
@@ -132,14 +141,14 @@ impl Configs {
         client: &Labels,
         listened: &[ListenedConfig],
     ) -> Result<Vec<ListenedConfig>, Refusal> {
-        let (wanted, started) = (Wanted { gray: None, client: Some(client) }, Instant::now());
+        let (wanted, started) = (Wanted { gray: None, client: Some(client) }, self.group.now());
         let mut outdated = Vec::new();
         for entry @ ListenedConfig { config, md5, .. } in listened {
             self.group.authorize(identity, &config.namespace, false)?;
             if !md5.is_empty() {
                 continue;
             }
-            if started.elapsed() < LISTEN_READ_TIME && self.cached(config, wanted).is_none() {
+            if self.group.now() < started + LISTEN_READ_TIME && self.cached(config, wanted).is_none() {
                 unless_forbidden(self.load(identity, config, Read::Stale { is_optional: true }).await)?;
             }
             if self.cached(config, wanted).flatten().is_some() {
@@ -150,19 +159,19 @@ impl Configs {
         Ok(outdated)
     }
 
-    /// Schedules a refresh of the cached configurations among `names`, or of all.
-    pub(super) fn schedule_refresh(&self, names: Option<&[ConfigName]>) {
-        let (cache, mut due) = (self.cache.lock(), self.refresh_due.lock());
-        match names {
-            Some(names) => due.extend(names.iter().filter(|name| cache.peek(name).is_some()).cloned()),
-            None => due.extend(cache.iter().map(|(name, _)| name.clone())),
-        }
+    /// Records that the configurations in `names`, or all, have changed at `index`, and schedules a refresh of the cached ones.
+    pub(super) fn doubt(&self, names: Option<&[ConfigName]>, index: u64) {
+        let (mut cache, now) = (self.cache.lock(), self.group.now());
+        let mut names =
+            names.map_or_else(|| cache.iter().map(|(name, _)| name.clone()).collect(), <[_]>::to_vec);
+        names.retain(|name| cache.doubt(name, index, now));
+        self.refresh_due.lock().extend(names);
     }
 
     /// Reloads the cached configurations that have changed. Never returns.
     pub(super) async fn refresh_cache(&self) {
         loop {
-            sleep(REFRESH_INTERVAL).await;
+            self.group.sleep(REFRESH_INTERVAL).await;
             let due = mem::take(&mut *self.refresh_due.lock());
             for config in due {
                 let is_cached = self.cache.lock().peek(&config).is_some();
@@ -171,7 +180,7 @@ impl Configs {
                 {
                     tracing::debug!(data_id = config.data_id, "failed to refresh the cache: {refusal}");
                     self.refresh_due.lock().insert(config);
-                    sleep(RETRY_DELAY).await;
+                    self.group.sleep(RETRY_DELAY).await;
                 }
             }
         }
@@ -180,7 +189,7 @@ impl Configs {
     /// After stale answers, makes all listeners compare again once the quorum is back. Never returns.
     pub(super) async fn recheck_listeners(&self) {
         loop {
-            sleep(RETRY_DELAY).await;
+            self.group.sleep(RETRY_DELAY).await;
             if self.has_served_stale.load(Ordering::SeqCst)
                 && self.group.probe(&self.gateway_identity).await.is_ok()
             {

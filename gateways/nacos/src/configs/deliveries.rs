@@ -1,7 +1,6 @@
 //! Reports which client received which version of a configuration, for the push traces.
 
 use super::Configs;
-use crate::environment::unix_ms;
 use crate::log_throttle::LogThrottle;
 use nacos_rules::config::{Command, Head};
 use nacos_rules::listeners::Profile;
@@ -9,7 +8,6 @@ use nacos_rules::pushes::{PUSHES_PER_REPORT_MAX, Push};
 use std::collections::{HashSet, VecDeque};
 use std::hash::BuildHasher;
 use std::time::Duration;
-use tokio::time::sleep;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Further deliveries are not traced until the queue has room.
@@ -58,7 +56,7 @@ impl Deliveries {
 impl Configs {
     /// Records that a client is being sent this version's content.
     pub(crate) fn record_delivery(&self, head: &Head, client: &Profile) {
-        self.deliveries.lock().record(head, client, unix_ms());
+        self.deliveries.lock().record(head, client, self.group.environment.unix_ms());
     }
 
     /// Reports deliveries under the gateway's `address`. A report waits through an outage, and is dropped if
@@ -77,7 +75,7 @@ impl Configs {
                 tracing::warn!("failed to report push traces: {refusal}");
             }
             if count < PUSHES_PER_REPORT_MAX {
-                sleep(REPORT_INTERVAL).await;
+                self.group.sleep(REPORT_INTERVAL).await;
             }
         }
     }

@@ -6,7 +6,7 @@ use crate::upstream::{Identity, Read};
 use bytes::Bytes;
 use nacos_rules::config::{ConfigName, Head, Query};
 use nacos_rules::gray::{GrayName, Labels, Rule};
-use quorate_nacos_decisions::last_known::Origin;
+use quorate_nacos_decisions::freshness::Origin;
 use quorate_nacos_decisions::versions::Wanted;
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -13,9 +13,8 @@ use crate::callers::Caller;
 use crate::connections::{Connection, Subject};
 use crate::guarded::Guarded;
 use crate::listener_index::{Listener, ListenerIndex, ListenerInfo};
-use crate::partitioning::{DataKind, Partition};
 use crate::refusal::{Refusal, RefusalKind};
-use crate::upstream::{ChangeNotice, Group, Identity, Read, parse_reply, watch_changes};
+use crate::upstream::{ChangeNotice, Group, Identity, Read, parse_reply};
 use bytes::Bytes;
 use nacos_rules::config::{
     About, Answer, CONTENT_BYTES_MAX, Command, ConfigName, Head, HistoryEntry, HistoryPage, Namespace, Query,
@@ -30,7 +29,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::Notify;
-use tokio::time::sleep;
 
 /// The maximum number of MD5 hashes requested in one query.
 const MD5S_PER_QUERY: usize = 500;
@@ -72,11 +70,10 @@ fn parse_version(reply: &Bytes) -> Result<Option<(Head, String)>, Refusal> {
 }
 
 impl Configs {
-    pub(crate) fn new(gateway_identity: &Arc<Identity>, tenant: &str, partition: Partition) -> Self {
-        let group = partition.group_name(tenant, DataKind::Config);
+    pub(crate) fn new(gateway_identity: &Arc<Identity>, group: Group) -> Self {
         Self {
             gateway_identity: gateway_identity.clone(),
-            group: Arc::new(Group::new(group)),
+            group: Arc::new(group),
             admission: Admission::default(),
             cache: Guarded::new(LastKnown::new(cached::CACHE_BYTES_MAX)),
             refresh_due: Guarded::default(),
@@ -103,23 +100,33 @@ impl Configs {
         content: &str,
         is_idempotent: bool,
     ) -> Result<Answer, Refusal> {
-        self.group.change(Box::pin(self.submit_and_wait(identity, command, content, is_idempotent))).await
+        let (answer, index) = self
+            .group
+            .change(Box::pin(self.submit_and_wait(identity, command, content, is_idempotent)))
+            .await?;
+        // The event may never arrive, and the gateway must not deny what it has acknowledged.
+        self.group.record_change(index);
+        if let Command::Publish { config, .. } | Command::Promote { config, .. } = command {
+            self.doubt(Some(std::slice::from_ref(config)), index);
+        }
+        Ok(answer)
     }
 
-    /// Submits a command, and waits through any outage.
+    /// Submits a command, and waits through any outage. Also returns its log index.
     async fn submit_and_wait(
         &self,
         identity: &Identity,
         command: &Command,
         content: &str,
         is_idempotent: bool,
-    ) -> Result<Answer, Refusal> {
+    ) -> Result<(Answer, u64), Refusal> {
         let line = serde_json::to_string(command)
             .map_err(|error| RefusalKind::Internal.with_message(error.to_string()))?;
-        let submitter = identity.submitter(&self.group.name);
-        match parse_reply(&submitter.submit(format!("{line}\n{content}").into(), is_idempotent).await?)? {
+        let (reply, index) =
+            identity.submit(&self.group.name, format!("{line}\n{content}").into(), is_idempotent).await?;
+        match parse_reply(&reply)? {
             Answer::Refused(refused) => Err(refused.into()),
-            answer => Ok(answer),
+            answer => Ok((answer, index)),
         }
     }
 
@@ -352,20 +359,19 @@ impl Configs {
                 Err(refusal) if refusal.needs_upgrade() => self.admission.set_limits(BTreeMap::new()),
                 Err(refusal) => tracing::debug!("failed to read the limits of namespaces: {refusal}"),
             }
-            sleep(LIMITS_POLL_INTERVAL).await;
+            self.group.sleep(LIMITS_POLL_INTERVAL).await;
         }
     }
 
     /// Runs the background work for this group. `address` identifies the gateway in reports. Never returns.
     pub(crate) async fn run(self: Arc<Self>, address: String) {
-        let (client, group) = (self.gateway_identity.client().clone(), self.group.name.clone());
-        let watch = watch_changes(client, group, |notice| {
+        let watch = self.group.follow(&self.gateway_identity, |notice, index| {
             self.gray_support.invalidate();
             let names: Option<Vec<ConfigName>> = match notice {
                 ChangeNotice::Changed(names) => Some(names),
                 ChangeNotice::All => None,
             };
-            self.schedule_refresh(names.as_deref());
+            self.doubt(names.as_deref(), index);
             self.notify(names);
         });
         tokio::join!(

@@ -11,12 +11,12 @@ pub(crate) use socket::Socket;
 
 use crate::guarded::Guarded;
 use crate::upstream::Identity;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The open gRPC connections, by local ID.
 #[derive(Debug, Default)]
-pub(crate) struct Connections(Guarded<HashMap<u64, Arc<Connection>>>);
+pub(crate) struct Connections(Guarded<BTreeMap<u64, Arc<Connection>>>);
 
 impl Connections {
     pub(crate) fn add(&self, connection: &Arc<Connection>) {

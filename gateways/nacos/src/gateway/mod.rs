@@ -9,13 +9,18 @@ use crate::connection_limit::{ConnectionLimiter, ConnectionPermit, EXCESS_CONNEC
 use crate::connections::{Connection, Connections};
 use crate::metrics::Metrics;
 use crate::naming::Naming;
-use crate::partitioning::{Partitioned, Partitioning};
+use crate::partitioning::{DataKind, Partition, Partitioned, Partitioning};
+use crate::refusal::{Refusal, RefusalKind};
+use crate::upstream::Group;
+use crate::{health_checks, listeners};
 use quorate_nacos_decisions::availability::Phase;
+use quorate_nacos_decisions::network::Network;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -49,11 +54,18 @@ impl Gateway {
         draining: CancellationToken,
     ) -> Arc<Self> {
         let identity = callers.gateway_identity();
+        let group = |partition: Partition, kind| {
+            Group::new(partition.group_name(tenant, kind), callers.environment.clone())
+        };
         let mut gateway = Self {
             metrics: Metrics::default(),
             advertised: OnceLock::new(),
-            naming: Partitioned::new(partitioning, |partition| Naming::new(identity, tenant, partition)),
-            configs: Partitioned::new(partitioning, |partition| Configs::new(identity, tenant, partition)),
+            naming: Partitioned::new(partitioning, |partition| {
+                Naming::new(identity, group(partition, DataKind::Naming), partition)
+            }),
+            configs: Partitioned::new(partitioning, |partition| {
+                Configs::new(identity, group(partition, DataKind::Config))
+            }),
             callers,
             connections: Connections::default(),
             grpc_limiter: ConnectionLimiter::new("gRPC", connections_max),
@@ -69,6 +81,33 @@ impl Gateway {
         Arc::new(gateway)
     }
 
+    /// Starts the background work for the groups and tokens. It ends when the result is dropped. `address` identifies the
+    /// gateway in reports, and `networks` are those that it checks.
+    pub(crate) fn start_tasks(self: &Arc<Self>, address: &str, networks: &[Network]) -> JoinSet<()> {
+        let mut tasks = JoinSet::new();
+        for (naming, configs) in self.partitions() {
+            tasks.spawn(naming.clone().run());
+            tasks.spawn(configs.clone().run(address.to_owned()));
+            tasks.spawn(health_checks::run(naming.clone(), networks.to_vec()));
+            tasks.spawn(listeners::report(configs.clone(), naming.clone(), address.to_owned()));
+            let (naming, gateway, networks) = (naming.clone(), self.clone(), networks.to_vec());
+            tasks.spawn(async move {
+                tokio::join!(
+                    naming.maintain_lease(&gateway.connections, &networks),
+                    naming.follow_leases(gateway.advertised.get())
+                );
+            });
+        }
+        let gateway = self.clone();
+        tasks.spawn(async move { gateway.callers.run_revalidation(&gateway.connections).await });
+        tasks
+    }
+
+    /// Makes a gateway that starts without the cluster serve its cache at once.
+    pub(crate) fn assume_outage(&self) {
+        self.callers.groups.iter().for_each(|group| group.assume_outage());
+    }
+
     pub(crate) fn partitions(&self) -> impl Iterator<Item = (&Arc<Naming>, &Arc<Configs>)> {
         self.naming.entries().zip(self.configs.entries()).map(|((_, naming), (_, configs))| (naming, configs))
     }
@@ -79,8 +118,41 @@ impl Gateway {
             .any(|(naming, configs)| [naming.group.phase(), configs.group.phase()].contains(&Phase::Outage))
     }
 
+    /// Returns the readiness message, which notes if instance registration is unavailable.
+    ///
+    /// # Errors
+    /// If the gateway is shutting down, would refuse every caller, or cannot hold its lease in a service registry group for a reason
+    /// other than the tenant's quota.
+    pub(crate) fn readiness(&self) -> Result<String, Refusal> {
+        if self.draining.is_cancelled() {
+            return Err(RefusalKind::Unavailable.with_message("the gateway is shutting down"));
+        }
+        if self.callers.admits_nobody() {
+            return Err(RefusalKind::Unavailable.with_message(
+                "the cluster is unavailable, and this gateway has verified no token; check `quorate cluster problems`",
+            ));
+        }
+        let refusals: Vec<Refusal> =
+            self.naming.entries().filter_map(|(_, naming)| naming.lease_refusal()).collect();
+        // If only the tenant's quota keeps the gateway from acquiring its lease in the service registry, it
+        // can still serve reads, so it counts as ready.
+        if let Some(refusal) = refusals.iter().find(|refusal| refusal.kind != RefusalKind::OverQuota) {
+            return Err(RefusalKind::Unavailable.with_message(&*refusal.message));
+        }
+        Ok(match refusals.first() {
+            Some(refusal) => {
+                format!("OK, but instance registration is unavailable on this gateway: {refusal}")
+            }
+            None if self.is_degraded() => match self.exceeded_limit() {
+                Some(limit) => format!("OK, but serving the last known data: {limit}"),
+                None => "OK, but the cluster is unavailable; serving the last known data".to_owned(),
+            },
+            None => "OK".to_owned(),
+        })
+    }
+
     /// Returns a limit of the cluster that currently refuses this gateway's reads.
-    pub(crate) fn exceeded_limit(&self) -> Option<String> {
+    fn exceeded_limit(&self) -> Option<String> {
         self.partitions().find_map(|(naming, configs)| {
             naming.group.exceeded_limit().or_else(|| configs.group.exceeded_limit())
         })

@@ -63,7 +63,7 @@ impl HttpRequest<'_> {
             "/v1/console/health/readiness"
             | "/v2/console/health/readiness"
             | "/v3/admin/core/state/readiness" => {
-                return Some(self.readiness().map(|message| json!(message).into()));
+                return Some(self.gateway.readiness().map(|message| json!(message).into()));
             }
             // Nacos servers expose their metrics at the second path.
             "/metrics" | "/actuator/prometheus" => {
@@ -73,7 +73,7 @@ impl HttpRequest<'_> {
             }
             // Early Java clients use the second path.
             "/serverlist" | "/vipserver/serverlist" => return Some(self.server_list()),
-            path => health(path, || self.readiness().is_ok())?,
+            path => health(path, || self.gateway.readiness().is_ok())?,
         };
         Some(Ok(reply))
     }
@@ -87,34 +87,6 @@ impl HttpRequest<'_> {
             }
             list => Ok(json!(list + "\n").into()),
         }
-    }
-
-    /// Returns the readiness message, which notes if instance registration is unavailable.
-    ///
-    /// # Errors
-    /// If the gateway is shutting down, or cannot hold its lease in a service registry group for a reason
-    /// other than the tenant's quota.
-    pub(crate) fn readiness(&self) -> Result<String, Refusal> {
-        if self.gateway.draining.is_cancelled() {
-            return Err(RefusalKind::Unavailable.with_message("the gateway is shutting down"));
-        }
-        let refusals: Vec<Refusal> =
-            self.gateway.naming.entries().filter_map(|(_, naming)| naming.lease_refusal()).collect();
-        // If only the tenant's quota keeps the gateway from acquiring its lease in the service registry, it
-        // can still serve reads, so it counts as ready.
-        if let Some(refusal) = refusals.iter().find(|refusal| refusal.kind != RefusalKind::OverQuota) {
-            return Err(RefusalKind::Unavailable.with_message(&*refusal.message));
-        }
-        Ok(match refusals.first() {
-            Some(refusal) => {
-                format!("OK, but instance registration is unavailable on this gateway: {refusal}")
-            }
-            None if self.gateway.is_degraded() => match self.gateway.exceeded_limit() {
-                Some(limit) => format!("OK, but serving the last known data: {limit}"),
-                None => "OK, but the cluster is unavailable; serving the last known data".to_owned(),
-            },
-            None => "OK".to_owned(),
-        })
     }
 }
 

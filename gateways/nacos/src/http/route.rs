@@ -140,7 +140,7 @@ pub(crate) async fn dispatch(request: &HttpRequest<'_>) -> Result<Reply, Refusal
             _ => request.remove_namespace().await,
         },
         ("GET", "/v1/ns/operator/metrics" | "/v2/ns/operator/metrics") => {
-            let status = if request.readiness().is_ok() { "UP" } else { "DOWN" };
+            let status = if request.gateway.readiness().is_ok() { "UP" } else { "DOWN" };
             Ok(json!({ "status": status }).into())
         }
         ("GET", "/v1/console/server/state") => {

@@ -3,7 +3,7 @@
 mod source;
 
 use crate::arguments::{ArgumentError, Arguments};
-use crate::callers::{Caller, Callers};
+use crate::callers::{Caller, Callers, Secret};
 use crate::fields::{Fields, heartbeat_timeouts, parse_instance, parse_service_name};
 use crate::gateway::Gateway;
 use crate::grpc::config_name;
@@ -32,6 +32,9 @@ pub(crate) enum ImportError {
     /// A request to the Quorate cluster failed.
     #[error("{0}; {cure}", cure = .0.cure)]
     Cluster(#[from] ClientError),
+    /// The import cannot create its client.
+    #[error(transparent)]
+    Link(Refusal),
     /// The Nacos server requires a login, but no user was given.
     #[error("{address} requires a login; pass --user and --password-file")]
     NoLogin { address: String },
@@ -113,10 +116,10 @@ pub(crate) async fn import(
     address: &str,
     login: Option<(&str, &str)>,
 ) -> Result<ImportSummary, ImportError> {
-    let callers = Callers::new(arguments.nodes()?, arguments.token()?.as_ref())?;
-    let partitioning =
-        set_up(callers.gateway_identity().client(), &arguments.tenant, arguments.partitioning(), drop)
-            .await?;
+    let (nodes, token) = (arguments.nodes()?, arguments.token()?);
+    let client = nodes.client(token.as_ref().map(Secret::reveal))?;
+    let callers = Callers::new(nodes.into_environment(), token.as_ref()).map_err(ImportError::Link)?;
+    let partitioning = set_up(&client, &arguments.tenant, arguments.partitioning(), drop).await?;
     let connections_max = arguments.connections_max();
     let gateway =
         Gateway::new(callers, &arguments.tenant, partitioning, connections_max, CancellationToken::new());

@@ -3,7 +3,6 @@
 mod reported;
 
 use crate::configs::Configs;
-use crate::environment::random_id;
 use crate::log_throttle::LogThrottle;
 use crate::naming::Naming;
 use crate::refusal::RefusalKind;
@@ -13,7 +12,6 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(LEASE_MS / 3);
@@ -30,10 +28,10 @@ pub(crate) fn display_address(listen: SocketAddr) -> String {
 /// Reports listeners periodically, until the future is dropped. A gateway without listeners or subscribers
 /// writes nothing.
 pub(crate) async fn report(configs: Arc<Configs>, naming: Arc<Naming>, address: String) {
-    let (gateway, mut log_throttle) = (random_id(), LogThrottle::default());
-    let (mut reported, mut sequence, mut renewed) = (ReportedSummaries::default(), 0, Instant::now());
+    let (gateway, mut log_throttle) = (configs.group.environment.random_id(), LogThrottle::default());
+    let (mut reported, mut sequence, mut renewed) = (ReportedSummaries::default(), 0, configs.group.now());
     loop {
-        sleep(REPORT_INTERVAL).await;
+        configs.group.sleep(REPORT_INTERVAL).await;
         let mut revisions = BTreeMap::new();
         revisions.extend(configs.listener_index().revisions(Subject::Config));
         revisions.extend(naming.listener_index().revisions(Subject::Service));
@@ -41,14 +39,15 @@ pub(crate) async fn report(configs: Arc<Configs>, naming: Arc<Naming>, address: 
             Subject::Config(config) => configs.listener_index().listener_infos(config),
             Subject::Service(service) => naming.listener_index().listener_infos(service),
         });
-        if summaries.is_empty() && (revisions.is_empty() || renewed.elapsed() < RENEWAL_INTERVAL) {
+        if summaries.is_empty() && (revisions.is_empty() || configs.group.now() < renewed + RENEWAL_INTERVAL)
+        {
             continue;
         }
         let partial = revisions.len() > SUBJECTS_MAX;
         let report =
             Report { gateway: gateway.clone(), address: address.clone(), sequence, partial, summaries };
         let Err(refusal) = configs.report_listeners(report).await else {
-            (sequence, renewed) = (sequence + 1, Instant::now());
+            (sequence, renewed) = (sequence + 1, configs.group.now());
             continue;
         };
         (reported, sequence) = (ReportedSummaries::default(), 0);
@@ -58,7 +57,7 @@ pub(crate) async fn report(configs: Arc<Configs>, naming: Arc<Naming>, address: 
             if !refusal.needs_upgrade() && log_throttle.should_log() {
                 tracing::warn!("failed to report listeners: {refusal}");
             }
-            sleep(RENEWAL_INTERVAL).await;
+            configs.group.sleep(RENEWAL_INTERVAL).await;
         }
     }
 }

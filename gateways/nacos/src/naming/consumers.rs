@@ -1,15 +1,13 @@
 //! Tracks the labels of consumers, for the services that have a label selector.
 
 use super::Naming;
-use crate::environment::unix_ms;
 use crate::refusal::Refusal;
 use crate::upstream::{Identity, Read, parse_reply, unless_forbidden};
 use nacos_rules::naming::{Query, ServiceName, ServiceView};
 use nacos_rules::selector::ConsumerLabels;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use std::time::Duration;
 
 /// Labels are polled, because they change with any service that has an instance at the consumer's address.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -78,7 +76,7 @@ impl Naming {
                 ips.remove(&ip);
                 let (cache, key) = (&mut self.known.lock().labels, (namespace.to_owned(), ip.clone()));
                 let differs = cache.get(&key).map_or(!labels.is_empty(), |cached| **cached != labels);
-                if cache.store(key, Arc::new(labels), origin, Instant::now()) && differs {
+                if cache.store(key, Arc::new(labels), origin, self.group.now()) && differs {
                     changed.insert(ip);
                 }
                 cache.trim(|_| false);
@@ -89,7 +87,7 @@ impl Naming {
             for service in
                 self.services_with_selector().iter().filter(|service| service.namespace == namespace)
             {
-                self.known.lock().touch(service, unix_ms());
+                self.known.lock().touch(service, self.group.environment.unix_ms());
                 self.push(service, |connection| changed.contains(&connection.profile().labels.ip));
             }
         }
@@ -99,7 +97,7 @@ impl Naming {
     /// Keeps the labels of subscribers current. Never returns.
     pub(super) async fn follow_labels(&self) {
         loop {
-            sleep(POLL_INTERVAL).await;
+            self.group.sleep(POLL_INTERVAL).await;
             let mut consumers: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
             for service in self.services_with_selector() {
                 let subscribers = self.listener_index.listener_infos(&service);

@@ -1,63 +1,50 @@
 //! Maintains the gateway's lease in the registry, with keep-alives that also forward the heartbeats of
 //! instances.
 
-use super::{Naming, lease_state::LeaseState};
+use super::{Naming, execution::checked, lease_state::LeaseState};
 use crate::connections::{Connection, Connections};
-use crate::environment::random_id;
 use crate::log_throttle::LogThrottle;
 use crate::refusal::{Refusal, RefusalKind};
 use crate::upstream::{AnswerReceiver, Writer};
 use nacos_rules::naming::{Answer, Instance, Operation, ServiceName};
-use std::collections::BTreeSet;
+use nacos_rules::version::TIMED_VERSION;
+use quorate_nacos_decisions::heartbeats::{Heartbeats, KEEP_ALIVE_INTERVAL};
+use quorate_nacos_decisions::network::Network;
+use quorate_nacos_decisions::peers::lease_name;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-/// How often the gateway renews its lease.
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// The delay before another attempt to acquire a lease.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Formats IDs as comma-separated ranges, such as `1-40,57`.
-fn format_ranges(ids: &BTreeSet<u64>) -> String {
-    let mut ranges: Vec<(u64, u64)> = Vec::new();
-    for id in ids {
-        match ranges.last_mut() {
-            Some((_, last)) if *last + 1 == *id => *last = *id,
-            _ => ranges.push((*id, *id)),
-        }
-    }
-    let range = |(first, last): &(u64, u64)| {
-        if first == last { first.to_string() } else { format!("{first}-{last}") }
-    };
-    ranges.iter().map(range).collect::<Vec<_>>().join(",")
-}
-
 impl Naming {
-    /// Renews the gateway's lease periodically, and acquires a new one whenever it is lost. Never returns.
-    pub(crate) async fn maintain_lease(&self, connections: &Connections) {
+    /// Renews the gateway's lease periodically, and acquires a new one whenever it is lost. `networks` are those that
+    /// the gateway checks. Never returns.
+    pub(crate) async fn maintain_lease(&self, connections: &Connections, networks: &[Network]) {
         // A separate queue, so that a backlog of registrations cannot make the lease or heartbeats expire.
-        let writer = Writer::start(self.gateway_identity.submitter(&self.group.name));
-        let mut ticks = interval(KEEP_ALIVE_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let writer = self.gateway_identity.separate_writer(&self.group.name);
         loop {
-            tokio::select! {
-                _ = ticks.tick() => {}
-                () = self.lease_check.notified() => {}
-            }
+            let next = self.group.now() + KEEP_ALIVE_INTERVAL;
             if !self.send_keep_alive(&writer).await {
-                self.acquire_lease(&writer).await;
+                self.acquire_lease(&writer, networks).await;
                 // Republishing may take longer than the new lease lasts.
                 tokio::select! {
+                    biased;
                     () = self.republish_all(connections) => {}
-                    () = self.renew_until_lost(&writer) => {}
+                    () = self.renew_until_lost(&writer) => continue,
                 }
+            }
+            tokio::select! {
+                biased;
+                () = self.group.environment.sleep_until(next) => {}
+                () = self.lease_check.notified() => {}
             }
         }
     }
 
     async fn renew_until_lost(&self, writer: &Writer) {
         loop {
-            sleep(KEEP_ALIVE_INTERVAL).await;
+            self.group.sleep(KEEP_ALIVE_INTERVAL).await;
             if !self.send_keep_alive(writer).await {
                 return;
             }
@@ -71,24 +58,28 @@ impl Naming {
         if gateway.is_empty() {
             return false;
         }
-        let instance_ids = std::mem::take(&mut *self.pending_heartbeats.lock());
-        let alive = Operation::Alive { gateway, first: false, heard: format_ranges(&instance_ids) };
-        match writer.execute_checked(&alive).await {
-            Ok(Answer::Alive { known, unknown, gateways, .. }) => {
-                let now = Instant::now();
-                self.heartbeats.lock().retain(|_, heartbeat| heartbeat.is_current(&unknown, now));
-                *self.gateways.lock() = gateways;
-                self.lease_state.send_if_modified(LeaseState::record_success);
+        let report = self.heartbeats.lock().take_report(self.group.now());
+        let alive = Operation::Alive { gateway, first: false, heard: report.ranges() };
+        match self.send_timed(writer, &alive, None, self.group.environment.unix_ms()).await.and_then(checked)
+        {
+            Ok(Answer::Alive { known, unknown, version, .. }) => {
+                self.heartbeats.lock().prune(&unknown, self.group.now());
+                self.takes_times.store(version >= TIMED_VERSION, Ordering::Relaxed);
+                self.lease_state.update(LeaseState::record_success);
                 known
             }
-            Ok(_) => true,
+            Ok(_) => {
+                // It was overdue, so the next one follows at once.
+                self.heartbeats.lock().put_back(report);
+                true
+            }
             Err(refusal) => {
                 tracing::warn!("failed to send a keep-alive to the registry: {refusal}");
-                self.pending_heartbeats.lock().extend(instance_ids);
+                self.heartbeats.lock().put_back(report);
                 // A quota error alone does not make the registry drop the gateway, so it is not counted as a
                 // failure.
                 if refusal.kind != RefusalKind::OverQuota {
-                    self.lease_state.send_if_modified(|state| state.record_failure(refusal));
+                    self.lease_state.update(|state| state.record_failure(refusal));
                 }
                 true
             }
@@ -96,11 +87,15 @@ impl Naming {
     }
 
     /// Acquires a lease under a new gateway name.
-    async fn acquire_lease(&self, writer: &Writer) {
-        let name = random_id();
+    async fn acquire_lease(&self, writer: &Writer, networks: &[Network]) {
+        let name = lease_name(&self.group.environment.random_id(), networks);
         let alive = Operation::Alive { gateway: name.clone(), first: true, heard: String::new() };
         let (mut last_refusal, mut log_throttle) = (None, LogThrottle::default());
-        while let Err(refusal) = writer.execute_checked(&alive).await {
+        let answer = loop {
+            let refusal = match self.send_checked(writer, &alive).await {
+                Ok(answer) => break answer,
+                Err(refusal) => refusal,
+            };
             let is_new = last_refusal.replace(refusal.kind) != Some(refusal.kind);
             if log_throttle.should_log() || is_new {
                 tracing::warn!(
@@ -111,17 +106,24 @@ impl Naming {
             // Retry less often after a quota error, which only an operator can resolve.
             let delay =
                 if refusal.kind == RefusalKind::OverQuota { KEEP_ALIVE_INTERVAL } else { RETRY_DELAY };
-            self.lease_state.send_modify(|state| state.refusal = Some(refusal));
-            sleep(delay).await;
-        }
+            self.lease_state.update(|state| {
+                state.refusal = Some(refusal);
+                true
+            });
+            self.group.sleep(delay).await;
+        };
+        self.takes_times
+            .store(matches!(answer, Answer::Alive { version: TIMED_VERSION.., .. }), Ordering::Relaxed);
         if last_refusal.is_some() {
             tracing::info!(group = self.group.name, "instance registration is available on this gateway");
         }
         // Forget the cached instance IDs: if the group was re-created, it assigns the same IDs to different
         // instances.
-        self.heartbeats.lock().clear();
-        self.pending_heartbeats.lock().clear();
-        self.lease_state.send_replace(LeaseState::acquired(name));
+        *self.heartbeats.lock() = Heartbeats::default();
+        self.lease_state.update(|state| {
+            *state = LeaseState::acquired(name);
+            true
+        });
     }
 
     /// Enqueues a `Publish` operation on behalf of a client, using the gateway's own identity.
@@ -155,7 +157,7 @@ impl Naming {
             // Only quota errors need handling, because any other refusal also occurred when the client first
             // published these instances. A receive error means that the client has disconnected.
             while let Ok(answer) = receiver.await {
-                if matches!(&answer, Ok(Answer::Refused(refused)) if refused.over_limit)
+                if matches!(&answer, Ok((Answer::Refused(refused), _)) if refused.over_limit)
                     || answer.is_err_and(|refusal| refusal.kind == RefusalKind::OverQuota)
                 {
                     // The client assumes that it is still registered. Disconnect it, so that it registers
@@ -173,16 +175,5 @@ impl Naming {
                 (sent, receiver) = (newest, next);
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn consecutive_ids_are_formatted_as_ranges() {
-        assert_eq!(format_ranges(&[1, 2, 3, 7, 9, 10].into()), "1-3,7,9-10");
-        assert_eq!(format_ranges(&BTreeSet::new()), "");
     }
 }

@@ -53,22 +53,23 @@ impl LeaseState {
 
 impl Naming {
     pub(crate) fn gateway_name(&self) -> String {
-        self.lease_state.borrow().name.clone()
+        self.lease_state.read(|state| state.name.clone())
     }
 
     /// Returns the reason why this gateway cannot register instances, or `None` if it can.
     pub(crate) fn lease_refusal(&self) -> Option<Refusal> {
-        let state = self.lease_state.borrow();
+        let (has_name, refusal) =
+            self.lease_state.read(|state| (!state.name.is_empty(), state.refusal.clone()));
         let not_ready = || RefusalKind::Unavailable.with_message("the cluster has not responded yet");
         // A gateway that starts in an outage accepts registrations before it has a lease.
-        let is_starting = state.name.is_empty() && !self.group.has_had_outage();
-        state.refusal.clone().or_else(|| is_starting.then(not_ready))
+        let is_starting = !has_name && !self.group.has_had_outage();
+        refusal.or_else(|| is_starting.then(not_ready))
     }
 
     /// Returns the quota error that prevents acquiring a lease, if any. In that case, the registry has no
     /// instances from this gateway's clients.
     pub(super) fn quota_refusal(&self) -> Option<Refusal> {
-        self.lease_state.borrow().quota_refusal().cloned()
+        self.lease_state.read(|state| state.quota_refusal().cloned())
     }
 
     /// Waits until the gateway holds a lease under a name other than `name`.
@@ -77,9 +78,9 @@ impl Naming {
     /// If the tenant's quota prevents a new lease.
     pub(super) async fn wait_for_new_lease(&self, name: &str) -> Result<(), Refusal> {
         self.lease_check.notify_one();
-        let mut state = self.lease_state.subscribe();
-        // Cannot fail, because `self` owns the sender.
-        state.wait_for(|current| current.name != name || current.quota_refusal().is_some()).await.ok();
+        self.lease_state
+            .wait_until(|current| current.name != name || current.quota_refusal().is_some())
+            .await;
         self.quota_refusal().map_or(Ok(()), Err)
     }
 }

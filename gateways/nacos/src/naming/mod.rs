@@ -1,9 +1,10 @@
 //! Manages the services and instances in one `naming` group, which is called a registry.
 
-mod addresses;
 mod consumers;
+mod execution;
 mod lease;
 mod lease_state;
+mod peers;
 mod reconcile;
 mod refresh;
 mod views;
@@ -13,55 +14,24 @@ pub(crate) use consumers::ConsumerView;
 use crate::connections::Connection;
 use crate::guarded::Guarded;
 use crate::listener_index::ListenerIndex;
-use crate::partitioning::{DataKind, Partition};
+use crate::partitioning::Partition;
 use crate::refusal::{Refusal, RefusalKind};
 use crate::upstream::{Group, Identity};
+use crate::watched::Watched;
 use lease_state::LeaseState;
 use nacos_rules::naming::{Address, Answer, Instance, Operation, ServiceName};
 use quorate_nacos_decisions::availability::Phase;
-use quorate_nacos_decisions::heartbeats::heartbeat_interval_ms;
-use quorate_nacos_decisions::overlay::{Change, Owner};
+use quorate_nacos_decisions::heartbeats::{Heartbeats, Source, heartbeat_interval_ms};
+use quorate_nacos_decisions::overlay::{Change, Liveness, Owner};
+use quorate_nacos_decisions::peers::Peers;
 use quorate_nacos_decisions::services::{Known, SavedNaming};
 use reconcile::Sender;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
-use tokio::sync::{Notify, watch};
-use tokio::time::Instant;
-
-/// The service, IP address and port of an instance that was registered by its address.
-type InstanceKey = (ServiceName, String, u16);
-
-/// A cached heartbeat entry is evicted after this long without a heartbeat. A later heartbeat looks the
-/// instance up again.
-const HEARTBEAT_CACHE_TTL: Duration = Duration::from_secs(600);
-
-/// The cached state of an instance that sends its heartbeats to this gateway.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct HeartbeatState {
-    /// The instance's ID in the registry.
-    instance_id: u64,
-    /// The ID of the token that was authorized to send the heartbeats.
-    token_id: u64,
-    last_heartbeat: Instant,
-    /// The heartbeat interval that the instance asked for.
-    interval_ms: u64,
-}
-
-impl HeartbeatState {
-    fn new(instance_id: u64, token_id: u64, interval_ms: u64) -> Self {
-        Self { instance_id, token_id, last_heartbeat: Instant::now(), interval_ms }
-    }
-
-    /// Returns whether to keep this entry, given the IDs that the registry reported as unknown. The gateway
-    /// sends the registry only the IDs with a recent heartbeat, so the entries of silent instances must
-    /// expire by age.
-    fn is_current(&self, unknown_ids: &[u64], now: Instant) -> bool {
-        now.duration_since(self.last_heartbeat) < HEARTBEAT_CACHE_TTL
-            && !unknown_ids.contains(&self.instance_id)
-    }
-}
+use tokio::sync::Notify;
 
 /// The gateway's handle to one registry (a `naming` group), with its lease, subscribers and cached services.
 #[derive(Debug)]
@@ -71,33 +41,32 @@ pub(crate) struct Naming {
     pub(crate) group: Arc<Group>,
     /// The namespaces that this group holds.
     partition: Partition,
-    lease_state: watch::Sender<LeaseState>,
+    lease_state: Watched<LeaseState>,
     /// Triggers an immediate keep-alive when the lease may have been lost.
     lease_check: Notify,
-    /// The names of all live gateways, as of the last keep-alive.
-    gateways: Guarded<Vec<String>>,
-    /// The IDs of the instances that sent a heartbeat since the last keep-alive.
-    pending_heartbeats: Guarded<BTreeSet<u64>>,
-    heartbeats: Guarded<HashMap<InstanceKey, HeartbeatState>>,
+    /// Whether the plugin takes timed operations, as far as is known.
+    takes_times: AtomicBool,
+    peers: Guarded<Peers>,
+    heartbeats: Guarded<Heartbeats>,
     listener_index: ListenerIndex<ServiceName>,
     known: Guarded<Known<Sender>>,
     /// The advertised addresses of the live gateways.
     addresses: Guarded<Vec<String>>,
     /// The cached services that have changed, each with the time at which to read it again.
-    refresh_due: Guarded<BTreeMap<ServiceName, Instant>>,
+    refresh_due: Guarded<BTreeMap<ServiceName, Duration>>,
     refresh_scheduled: Notify,
 }
 
 impl Naming {
-    pub(crate) fn new(gateway_identity: &Arc<Identity>, tenant: &str, partition: Partition) -> Self {
+    pub(crate) fn new(gateway_identity: &Arc<Identity>, group: Group, partition: Partition) -> Self {
         Self {
             gateway_identity: gateway_identity.clone(),
-            group: Arc::new(Group::new(partition.group_name(tenant, DataKind::Naming))),
+            group: Arc::new(group),
             partition,
-            lease_state: watch::Sender::default(),
+            lease_state: Watched::default(),
             lease_check: Notify::new(),
-            gateways: Guarded::default(),
-            pending_heartbeats: Guarded::default(),
+            takes_times: AtomicBool::new(true),
+            peers: Guarded::default(),
             heartbeats: Guarded::default(),
             listener_index: ListenerIndex::new(),
             known: Guarded::default(),
@@ -105,11 +74,6 @@ impl Naming {
             refresh_due: Guarded::default(),
             refresh_scheduled: Notify::new(),
         }
-    }
-
-    /// Returns the names of all live gateways, as of the last keep-alive.
-    pub(crate) fn gateways(&self) -> Vec<String> {
-        self.gateways.lock().clone()
     }
 
     pub(crate) fn listener_index(&self) -> &ListenerIndex<ServiceName> {
@@ -122,30 +86,36 @@ impl Naming {
             self.group.monitor(&self.gateway_identity),
             self.notify_subscribers(),
             self.follow_labels(),
+            self.refresh_lists(),
             self.expire_deferred(),
             self.reconcile()
         );
     }
 
+    /// Returns a value that differs whenever there is something new to save.
+    pub(crate) fn revision(&self) -> (u64, u64, Vec<String>) {
+        (self.group.floor(), self.known.lock().revision(), self.addresses())
+    }
+
     pub(crate) fn save(&self) -> SavedNaming {
-        let (changed_index, addresses) = (self.group.changed_index(), self.addresses());
+        let (changed_index, addresses) = (self.group.watermark.lock().index(), self.addresses());
+        let floor = self.group.floor();
         let Known { views, lists, labels, .. } = &*self.known.lock();
         SavedNaming {
             changed_index,
             addresses,
-            views: views.save(),
-            lists: lists.save(),
-            labels: labels.save(),
+            views: views.save(floor),
+            lists: lists.save(floor),
+            labels: labels.save(floor),
         }
     }
 
     pub(crate) fn restore(&self, saved: SavedNaming) {
-        self.group.set_changed_index(saved.changed_index);
         *self.addresses.lock() = saved.addresses;
-        let (mut known, now) = (self.known.lock(), Instant::now().into_std());
-        known.views.restore(saved.views, now);
-        known.lists.restore(saved.lists, now);
-        known.labels.restore(saved.labels, now);
+        let mut known = self.known.lock();
+        known.views.restore(saved.views);
+        known.lists.restore(saved.lists);
+        known.labels.restore(saved.labels);
     }
 
     /// Replaces the instances that a client publishes for `service`.
@@ -187,7 +157,7 @@ impl Naming {
         let mut close = pin!(async {
             connection.wait_for_operations().await;
             let close = Operation::Close { gateway: self.gateway_name(), connection: connection.local_id() };
-            self.execute_and_wait(&self.gateway_identity, &close).await
+            self.send_checked(&self.gateway_identity.writer(&self.group.name), &close).await
         });
         let (closed, owner) =
             (self.group.while_available(&mut close).await, Owner::Connection(connection.local_id()));
@@ -202,7 +172,7 @@ impl Naming {
                 let sender =
                     Sender { writer: self.gateway_identity.writer(&self.group.name), connection: None };
                 // If the overlay is full, the instances stay visible until the quorum returns.
-                self.defer(&service, owner.clone(), change, sender).ok();
+                self.defer(&service, owner.clone(), change, sender, self.group.environment.unix_ms()).ok();
             }
         }
         let closed = match closed {
@@ -236,19 +206,16 @@ impl Naming {
             };
             return self.execute(identity, &register).await.map(drop);
         }
-        let (timeouts, heard_at) = ((unhealthy_after_s, gone_after_s), Instant::now().into_std());
-        let change = Change::Register { instance: instance.clone(), timeouts, heard_at, is_silent: false };
+        let (timeouts, heard_at) = ((unhealthy_after_s, gone_after_s), self.group.now());
+        let change =
+            Change::Register { instance: instance.clone(), timeouts, heard_at, liveness: Liveness::Heard };
         let owner = Owner::Heartbeat(instance.ip.clone(), instance.port);
         if let Some(Answer::Registered { number: Some(instance_id) }) =
             self.apply(identity, None, service, owner, change).await?
         {
-            let heartbeat = HeartbeatState::new(
-                instance_id,
-                identity.token_id(),
-                heartbeat_interval_ms(&instance.metadata),
-            );
-            self.heartbeats.lock().insert((service.clone(), instance.ip, instance.port), heartbeat);
-            self.pending_heartbeats.lock().insert(instance_id);
+            let interval_ms = heartbeat_interval_ms(&instance.metadata);
+            let source = Source { instance_id, token_id: identity.token_id(), interval_ms };
+            self.heartbeats.lock().record((service.clone(), instance.ip, instance.port), source, heard_at);
         }
         Ok(())
     }
@@ -287,7 +254,7 @@ impl Naming {
             self.apply(identity, None, service, Owner::Heartbeat(ip.to_owned(), port), Change::Deregister)
                 .await?;
         }
-        self.heartbeats.lock().remove(&(service.clone(), ip.to_owned(), port));
+        self.heartbeats.lock().forget(&(service.clone(), ip.to_owned(), port));
         Ok(())
     }
 
@@ -304,17 +271,15 @@ impl Naming {
             return Err(RefusalKind::Unavailable.with_message(refusal.message));
         }
         self.group.authorize(identity, &service.namespace, true)?;
-        let (owner, now) = (Owner::Heartbeat(ip.to_owned(), port), Instant::now().into_std());
+        let (owner, now) = (Owner::Heartbeat(ip.to_owned(), port), self.group.now());
         if let Some(interval_ms) = self.known.lock().overlay.record_heartbeat(service, &owner, now) {
             return Ok(Some(interval_ms));
         }
         let (key, token_id) = ((service.clone(), ip.to_owned(), port), identity.token_id());
-        let cached = self.heartbeats.lock().get(&key).copied();
+        let cached = self.heartbeats.lock().source(&key, token_id);
         let found = match cached {
-            Some(heartbeat) if heartbeat.token_id == token_id => {
-                Some((heartbeat.instance_id, heartbeat.interval_ms))
-            }
-            _ => {
+            Some(source) => Some(source),
+            None => {
                 let view = match self.view(identity, service).await {
                     // The client then registers again, which needs no quorum.
                     Err(refusal)
@@ -327,26 +292,29 @@ impl Naming {
                 };
                 let is_target = |instance: &&Instance| instance.ip == ip && instance.port == port;
                 view.instances.iter().filter(is_target).find_map(|candidate| {
-                    Some((candidate.number?, heartbeat_interval_ms(&candidate.metadata)))
+                    let interval_ms = heartbeat_interval_ms(&candidate.metadata);
+                    Some(Source { instance_id: candidate.number?, token_id, interval_ms })
                 })
             }
         };
-        let Some((instance_id, interval_ms)) = found else { return Ok(None) };
-        self.heartbeats.lock().insert(key, HeartbeatState::new(instance_id, token_id, interval_ms));
-        self.pending_heartbeats.lock().insert(instance_id);
-        Ok(Some(interval_ms))
+        let Some(source) = found else { return Ok(None) };
+        self.heartbeats.lock().record(key, source, now);
+        Ok(Some(source.interval_ms))
     }
 
-    /// Stores the result of a health check in the registry.
+    /// Stores the result of a health check in the registry, unless an outage delays it.
     pub(crate) async fn report_health(
         &self,
         service: ServiceName,
         address: Address,
         healthy: bool,
     ) -> Result<(), Refusal> {
-        self.execute(&self.gateway_identity, &Operation::Checked { service, address, healthy })
-            .await
-            .map(drop)
+        let (writer, checked) = (
+            self.gateway_identity.writer(&self.group.name),
+            Operation::Checked { service, address, healthy },
+        );
+        let now_ms = self.group.environment.unix_ms();
+        self.group.change(self.send_timed(&writer, &checked, None, now_ms)).await.map(drop)
     }
 
     /// Executes an operation as `identity`. A refusal by the registry is returned as an error, and so is an
@@ -356,30 +324,6 @@ impl Naming {
         identity: &Identity,
         operation: &Operation,
     ) -> Result<Answer, Refusal> {
-        self.group.change(self.execute_and_wait(identity, operation)).await
-    }
-
-    /// Like `execute`, but waits through any outage.
-    async fn execute_and_wait(&self, identity: &Identity, operation: &Operation) -> Result<Answer, Refusal> {
-        identity.writer(&self.group.name).execute_checked(operation).await
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn cached_heartbeat_expires_when_instance_is_unknown_to_registry_or_stops_sending_heartbeats() {
-        let heartbeat = HeartbeatState::new(7, 0, 5_000);
-        let is_current = |unknown_ids: &[u64], elapsed: Duration| {
-            heartbeat.is_current(unknown_ids, heartbeat.last_heartbeat + elapsed)
-        };
-        assert!(is_current(&[8], Duration::from_secs(5)));
-        assert!(!is_current(&[7], Duration::from_secs(5)), "the registry has no such instance");
-        assert!(
-            !is_current(&[], HEARTBEAT_CACHE_TTL),
-            "the registry never reports a silent instance as unknown"
-        );
+        self.group.change(self.send_checked(&identity.writer(&self.group.name), operation)).await
     }
 }

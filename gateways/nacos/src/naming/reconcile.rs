@@ -1,20 +1,19 @@
 //! Accepts changes of ephemeral instances without a quorum, and submits them when it returns.
 
-use super::Naming;
+use super::{Naming, execution::checked};
 use crate::connections::Connection;
-use crate::environment::unix_ms;
 use crate::refusal::{Refusal, RefusalKind};
 use crate::upstream::{Identity, Writer};
-use nacos_rules::naming::{Answer, INSTANCES_MAX, Operation, ServiceName};
+use nacos_rules::naming::{Answer, INSTANCES_MAX, ServiceName};
 use quorate_nacos_decisions::availability::Phase;
 use quorate_nacos_decisions::overlay::{Change, Entry, Full, Owner};
+use quorate_nacos_decisions::reconciliation::{Plan, Recovery, operation};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use std::time::Duration;
+use tokio::task::JoinSet;
 
 const INTERVAL: Duration = Duration::from_millis(500);
-const CHANGES_PER_ROUND: usize = 2000;
 /// Coalesces a burst of deferred changes, each of which would otherwise send every subscriber the whole list.
 const PUSH_DELAY_MS: u64 = 500;
 
@@ -24,25 +23,6 @@ pub(super) struct Sender {
     /// The caller's usual queue, so that the change follows any operation that the outage caught in flight.
     pub(super) writer: Writer,
     pub(super) connection: Option<Arc<Connection>>,
-}
-
-fn operation(gateway: String, service: ServiceName, owner: Owner, change: Change) -> Option<Operation> {
-    match (owner, change) {
-        (Owner::Connection(connection), Change::Publish { instances, .. }) => {
-            Some(Operation::Publish { gateway, connection, service, instances })
-        }
-        (_, Change::Register { instance, timeouts: (unhealthy_after_s, gone_after_s), .. }) => {
-            Some(Operation::Register {
-                service,
-                instance,
-                gateway: Some(gateway),
-                unhealthy_after_s,
-                gone_after_s,
-            })
-        }
-        (Owner::Heartbeat(ip, port), Change::Deregister) => Some(Operation::Deregister { service, ip, port }),
-        _ => None,
-    }
 }
 
 impl Naming {
@@ -64,10 +44,17 @@ impl Naming {
         let author =
             if identity.is_limited() { permission().map(|()| &*self.gateway_identity)? } else { identity };
         let sender = Sender { writer: author.writer(&self.group.name), connection: connection.cloned() };
+        let accepted_ms = self.group.environment.unix_ms();
+        let submit = async || match self.submit(&sender, service, &owner, &change, Some(accepted_ms)).await? {
+            // The client is still waiting, so no other wish is later, whatever the clocks say.
+            Answer::Overdue | Answer::Superseded => {
+                self.submit(&sender, service, &owner, &change, None).await
+            }
+            answer => Ok(answer),
+        };
         // A change must not overtake a deferred one.
         if !self.is_deferred(service, &owner)
-            && let Some(answer) =
-                self.group.while_available(self.submit(&sender, service, &owner, &change)).await
+            && let Some(answer) = self.group.while_available(submit()).await
         {
             return answer.map(Some);
         }
@@ -82,18 +69,19 @@ impl Naming {
             }
         };
         if needs_registry {
-            return self.group.change(self.submit(&sender, service, &owner, &change)).await.map(Some);
+            return self.group.change(submit()).await.map(Some);
         }
-        self.defer(service, owner, change, sender).map(|()| None)
+        self.defer(service, owner, change, sender, accepted_ms).map(|()| None)
     }
 
-    /// Submits a change. If the lease was lost, retries under the gateway's new name.
+    /// Submits a change, which is timed if it has `accepted_ms`. If the lease was lost, retries under the gateway's new name.
     async fn submit(
         &self,
         sender: &Sender,
         service: &ServiceName,
         owner: &Owner,
         change: &Change,
+        accepted_ms: Option<u64>,
     ) -> Result<Answer, Refusal> {
         loop {
             let name = self.gateway_name();
@@ -101,10 +89,11 @@ impl Naming {
             else {
                 return Ok(Answer::Done);
             };
-            let answer = sender
-                .writer
-                .execute(&operation, sender.connection.as_deref().map(Connection::begin_operation))
-                .await?;
+            let (writer, client) = (&sender.writer, sender.connection.as_deref());
+            let answer = match accepted_ms {
+                Some(accepted_ms) => self.send_timed(writer, &operation, client, accepted_ms).await?,
+                None => self.send(writer, &operation, client).await?,
+            };
             self.group.record_answer();
             match answer {
                 Answer::Refused(refused)
@@ -112,8 +101,7 @@ impl Naming {
                 {
                     self.wait_for_new_lease(&name).await?;
                 }
-                Answer::Refused(refused) => return Err(refused.into()),
-                answer => return Ok(answer),
+                answer => return checked(answer),
             }
         }
     }
@@ -125,18 +113,19 @@ impl Naming {
         owner: Owner,
         change: Change,
         sender: Sender,
+        accepted_ms: u64,
     ) -> Result<(), Refusal> {
         let mut known = self.known.lock();
         // Checked under the lock, so that the cleanup after a disconnect comes last.
         if sender.connection.as_ref().is_some_and(|connection| connection.closed().is_cancelled()) {
             return Err(RefusalKind::Unavailable.with_message("the client disconnected"));
         }
-        known.overlay.record(service, owner, change, sender).map_err(|Full| {
+        known.overlay.record(service, owner, change, sender, accepted_ms).map_err(|Full| {
             RefusalKind::Unavailable.with_message(
                 "this gateway cannot hold more registrations until the cluster is available; try another one",
             )
         })?;
-        known.touch(service, unix_ms());
+        known.touch(service, self.group.environment.unix_ms());
         drop(known);
         self.push_after(PUSH_DELAY_MS, service, |_| true);
         Ok(())
@@ -145,10 +134,10 @@ impl Naming {
     /// Applies the heartbeat timeouts of deferred registrations. Never returns.
     pub(super) async fn expire_deferred(&self) {
         loop {
-            sleep(INTERVAL).await;
+            self.group.sleep(INTERVAL).await;
             let mut known = self.known.lock();
-            for service in known.overlay.expire(Instant::now()) {
-                known.touch(&service, unix_ms());
+            for service in known.overlay.expire(self.group.now()) {
+                known.touch(&service, self.group.environment.unix_ms());
                 self.push(&service, |_| true);
             }
         }
@@ -158,23 +147,36 @@ impl Naming {
     pub(super) async fn reconcile(self: &Arc<Self>) {
         loop {
             self.group.wait_until(|phase| phase == Phase::Available).await;
-            let mut submissions = tokio::task::JoinSet::new();
-            for (service, owner, entry) in self.known.lock().overlay.entries().take(CHANGES_PER_ROUND) {
-                let (naming, service, owner, entry) =
-                    (self.clone(), service.clone(), owner.clone(), entry.clone());
-                submissions.spawn(async move {
+            let now = self.group.now();
+            let recovery = Recovery {
+                since: self.group.available_since(),
+                has_silent_gateways: self.peers.lock().has_silent(now),
+            };
+            let Plan { submissions, dropped: mut answered, reads } = self.known.lock().plan(recovery, now);
+            let submit = |(service, owner, entry): (_, _, Entry<Sender>)| {
+                let naming = self.clone();
+                async move {
                     naming.submit_deferred(&service, &owner, &entry).await.then_some((
                         service,
                         owner,
                         entry.sequence,
                     ))
-                });
-            }
-            let answered: Vec<_> = submissions.join_all().await.into_iter().flatten().collect();
+                }
+            };
+            answered.extend(
+                submissions
+                    .into_iter()
+                    .map(submit)
+                    .collect::<JoinSet<_>>()
+                    .join_all()
+                    .await
+                    .into_iter()
+                    .flatten(),
+            );
             let services: BTreeSet<_> = answered.iter().map(|(service, ..)| service.clone()).collect();
             // Read the result before dropping the changes, so that subscribers never miss an instance.
-            if services.is_empty() || !self.refresh(services.iter().cloned().collect()).await {
-                sleep(INTERVAL).await;
+            if !self.refresh(services.union(&reads).cloned().collect()).await || services.is_empty() {
+                self.group.sleep(INTERVAL).await;
                 continue;
             }
             let mut known = self.known.lock();
@@ -190,9 +192,11 @@ impl Naming {
 
     /// Returns `false` if the change must be submitted again.
     async fn submit_deferred(&self, service: &ServiceName, owner: &Owner, entry: &Entry<Sender>) -> bool {
-        let Err(refusal) = self.submit(&entry.sender, service, owner, &entry.change).await else {
-            return true;
-        };
+        let refusal =
+            match self.submit(&entry.sender, service, owner, &entry.change, Some(entry.accepted_ms)).await {
+                Ok(answer) => return answer != Answer::Overdue,
+                Err(refusal) => refusal,
+            };
         let connection = entry.sender.connection.as_ref();
         if refusal.kind == RefusalKind::Unavailable {
             return connection.is_some_and(|connection| connection.closed().is_cancelled());

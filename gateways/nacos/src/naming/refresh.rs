@@ -4,11 +4,10 @@ use super::Naming;
 use crate::connections::{Connection, Subject};
 use crate::listener_index::Listener;
 use crate::refusal::RefusalKind;
-use crate::upstream::{ChangeNotice, Read, watch_changes};
+use crate::upstream::{ChangeNotice, Read};
 use nacos_rules::naming::ServiceName;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until};
 
 /// The delay before a changed service is read, so that changes close together are read in one query.
 const COALESCE_DELAY: Duration = Duration::from_millis(50);
@@ -21,42 +20,55 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 impl Naming {
     /// Watches the group, and notifies the subscribers of each changed service. Never returns.
     pub(super) async fn notify_subscribers(&self) {
-        let (client, group) = (self.gateway_identity.client().clone(), self.group.name.clone());
-        tokio::join!(
-            watch_changes(client, group, |notice| self.handle_notice(notice)),
-            self.run_refresh_loop()
-        );
+        let follow =
+            self.group.follow(&self.gateway_identity, |notice, index| self.handle_notice(notice, index));
+        tokio::join!(follow, self.run_refresh_loop());
     }
 
-    fn handle_notice(&self, notice: ChangeNotice<ServiceName>) {
-        let known = self.known.lock();
+    fn handle_notice(&self, notice: ChangeNotice<ServiceName>, index: u64) {
+        let (mut known, now) = (self.known.lock(), self.group.now());
         let mut names = match notice {
             ChangeNotice::Changed(names) => names,
             ChangeNotice::All => {
                 // The group may have been re-created: check the lease now.
                 self.lease_check.notify_one();
+                known.lists.doubt_all(index, now);
                 let cached = known.views.iter().map(|(name, _)| name.clone());
                 cached.chain(self.listener_index.names_with_listeners(None)).collect()
             }
         };
-        names.retain(|name| known.views.peek(name).is_some() || self.listener_index.contains(name));
+        names.retain(|name| known.doubt(name, index, now) || self.listener_index.contains(name));
         drop(known);
         names.into_iter().for_each(|name| self.schedule_refresh(name));
     }
 
+    /// Reads the cached lists of services that may lack one. Never returns.
+    pub(super) async fn refresh_lists(&self) {
+        loop {
+            self.group.sleep(UNSUBSCRIBED_DELAY).await;
+            let doubtful = self.known.lock().lists.doubtful();
+            for namespace in doubtful {
+                if let Err(refusal) = self.load_list(&self.gateway_identity, &namespace, Read::Current).await
+                {
+                    tracing::debug!(namespace, "failed to refresh the list of services: {refusal}");
+                }
+            }
+        }
+    }
+
     pub(super) fn schedule_refresh(&self, name: ServiceName) {
-        let at = Instant::now()
+        let at = self.group.now()
             + if self.listener_index.contains(&name) { COALESCE_DELAY } else { UNSUBSCRIBED_DELAY };
         self.refresh_due.lock().entry(name).and_modify(|due| *due = at.min(*due)).or_insert(at);
         self.refresh_scheduled.notify_one();
     }
 
     async fn run_refresh_loop(&self) {
-        let mut last_read: HashMap<ServiceName, Instant> = HashMap::new();
+        let mut last_read: BTreeMap<ServiceName, Duration> = BTreeMap::new();
         loop {
-            let now = Instant::now();
+            let now = self.group.now();
             last_read.retain(|_, at| *at + REFRESH_INTERVAL_MIN > now);
-            let ready_at = |name: &ServiceName, at: Instant| {
+            let ready_at = |name: &ServiceName, at: Duration| {
                 last_read.get(name).map_or(at, |last_read| at.max(*last_read + REFRESH_INTERVAL_MIN))
             };
             let next = self.refresh_due.lock().iter().map(|(name, at)| ready_at(name, *at)).min();
@@ -64,7 +76,8 @@ impl Naming {
                 Some(next) if next <= now => {}
                 Some(next) => {
                     tokio::select! {
-                        () = sleep_until(next) => {}
+                        biased;
+                        () = self.group.environment.sleep_until(next) => {}
                         () = self.refresh_scheduled.notified() => {}
                     }
                     continue;
@@ -103,7 +116,7 @@ impl Naming {
                 Err(refusal) => {
                     let first = names.first().map_or_default(|service| service.name.as_str());
                     tracing::warn!(first, "failed to read changed services: {refusal}");
-                    let retry_at = Instant::now() + RETRY_DELAY;
+                    let retry_at = self.group.now() + RETRY_DELAY;
                     let mut due = self.refresh_due.lock();
                     names.into_iter().for_each(|name| {
                         due.entry(name).or_insert(retry_at);

@@ -8,10 +8,10 @@ use crate::listener_index::{Listener, ListenerInfo};
 use crate::refusal::{Refusal, RefusalKind};
 use crate::upstream::{Identity, Read, parse_reply, unless_forbidden};
 use nacos_rules::naming::{Query, ServiceList, ServiceName, ServiceView, Services};
-use quorate_nacos_decisions::last_known::Origin;
+use quorate_nacos_decisions::freshness::Origin;
 use quorate_nacos_decisions::services::Known;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// A request for a page of services renews the namespace's cached list once that is this old.
 const LIST_AGE_MAX: Duration = Duration::from_secs(60);
@@ -50,12 +50,11 @@ impl Naming {
     }
 
     fn store(&self, view: ServiceView, origin: Origin) -> Option<Arc<ServiceView>> {
-        if view.instances.is_empty() && self.group.is_behind(origin) {
-            return None;
-        }
         let (service, mut known) = (view.service.clone(), self.known.lock());
         let before_ms = known.views.peek(&service).map(|cached| cached.changed_ms);
-        known.store(view, origin, Instant::now());
+        if !known.store(view, origin, self.group.now()) {
+            return None;
+        }
         let shown = known.shown(&service)?;
         let Known { views, overlay, .. } = &mut *known;
         views.trim(|name| self.listener_index.contains(name) || overlay.affects(name));
@@ -63,11 +62,17 @@ impl Naming {
         if origin.current_at.is_none() && before_ms != Some(shown.changed_ms) {
             self.push(&service, |_| true);
             self.schedule_refresh(service);
-        } else if before_ms.is_none() && !self.listener_index.contains(&service) {
+        } else if before_ms.is_none() && (origin.may_lack_changes || !self.listener_index.contains(&service))
+        {
             // A change during the read went unnoticed, because nothing followed the service yet.
             self.schedule_refresh(service);
         }
         Some(shown)
+    }
+
+    fn answer(&self, service: &ServiceName) -> Option<Arc<ServiceView>> {
+        let (phase, floor) = (self.group.phase(), self.group.floor());
+        self.known.lock().answer(phase, floor, service)
     }
 
     /// Returns the current views of services, or the last known ones without a quorum.
@@ -78,9 +83,11 @@ impl Naming {
     ) -> Result<Vec<Arc<ServiceView>>, Refusal> {
         let stale = async {
             names.iter().try_for_each(|name| self.group.authorize(identity, &name.namespace, false))?;
-            let is_optional = names.iter().all(|name| self.known.lock().views.peek(name).is_some());
+            let is_optional = names
+                .iter()
+                .all(|name| self.answer(name).is_some() && self.known.lock().views.peek(name).is_some());
             unless_forbidden(self.load(identity, names.to_vec(), Read::Stale { is_optional }).await)?;
-            let cached = names.iter().map(|name| self.known.lock().shown_in(self.group.phase(), name));
+            let cached = names.iter().map(|name| self.answer(name));
             cached.collect::<Option<Vec<_>>>().ok_or_else(|| self.group.unknown())
         };
         self.group.or_stale(self.load(identity, names.to_vec(), Read::Current), stale).await
@@ -108,7 +115,7 @@ impl Naming {
                 if refusal.kind != RefusalKind::Forbidden && self.listener_index.contains(service) =>
             {
                 self.group.authorize(identity, &service.namespace, false)?;
-                self.known.lock().shown_in(self.group.phase(), service).ok_or(refusal)
+                self.answer(service).ok_or(refusal)
             }
             views => views?.pop().ok_or_else(missing),
         }
@@ -141,7 +148,7 @@ impl Naming {
             let query = Query::List { namespace: namespace.to_owned(), group: group.clone(), skip, limit };
             let page = parse_reply(&self.group.read(identity, &query, Read::Current).await?.0)?;
             let listed_at = self.known.lock().lists.stored_at(&namespace.to_owned());
-            if listed_at.is_none_or(|at| at.elapsed() > LIST_AGE_MAX) {
+            if listed_at.is_none_or(|at| self.group.now() > at + LIST_AGE_MAX) {
                 // Needed only for an outage, so a failure does not affect this request.
                 self.load_list(identity, namespace, Read::Current).await.ok();
             }
@@ -169,7 +176,7 @@ impl Naming {
             .await
     }
 
-    async fn load_list(
+    pub(super) async fn load_list(
         &self,
         identity: &Identity,
         namespace: &str,
@@ -182,7 +189,7 @@ impl Naming {
         let ServiceList { services, .. } = parse_reply(&reply)?;
         if nacos_rules::check_namespace(namespace).is_ok() {
             let lists = &mut self.known.lock().lists;
-            lists.store(namespace.to_owned(), Arc::new(services.clone()), origin, Instant::now());
+            lists.store(namespace.to_owned(), Arc::new(services.clone()), origin, self.group.now());
             lists.trim(|_| false);
         }
         Ok(services)
@@ -190,9 +197,14 @@ impl Naming {
 
     async fn list_stale(&self, identity: &Identity, namespace: &str) -> Result<Vec<ServiceName>, Refusal> {
         self.group.authorize(identity, namespace, false)?;
-        let is_optional = self.known.lock().lists.peek(&namespace.to_owned()).is_some();
-        unless_forbidden(self.load_list(identity, namespace, Read::Stale { is_optional }).await)?;
-        self.known.lock().list(namespace).ok_or_else(|| self.group.unknown())
+        let cached = || {
+            let floor = self.group.floor();
+            self.known.lock().list(floor, namespace)
+        };
+        unless_forbidden(
+            self.load_list(identity, namespace, Read::Stale { is_optional: cached().is_some() }).await,
+        )?;
+        cached().ok_or_else(|| self.group.unknown())
     }
 
     /// Returns the namespaces that contain a service.

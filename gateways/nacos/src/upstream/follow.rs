@@ -1,14 +1,12 @@
 //! Watches a group to learn which configurations or services changed. To recover from missed events, queries
 //! the group's index of changes by revision.
 
-use super::{parse_reply, query_group};
-use crate::refusal::Refusal;
-use nacos_rules::changes::{ChangeEvent, Changes, TOPIC};
-use quorate_client::{Client, Watched};
+use super::{Group, Identity, Read, parse_reply};
+use crate::environment::Event;
+use nacos_rules::changes::{ChangeEvent, Changes};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
 
 /// After this long without an event, the change index is queried in case an event was lost.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -38,63 +36,65 @@ fn apply_event<Name: DeserializeOwned>(payload: &[u8], seen: &mut u64) -> Option
     Some(ChangeNotice::Changed(event.names))
 }
 
-async fn query_changes<Name: DeserializeOwned>(
-    client: &Client,
-    group: &str,
-    since: u64,
-) -> Result<Changes<Name>, Refusal> {
-    parse_reply(&query_group(client, group, &json!({ "changes": { "since": since } })).await?)
-}
-
-/// Calls `notify` for every change in a group. Never returns. Events are only hints: anything that they omit
-/// is queried from the change index.
-pub(crate) async fn watch_changes<Name: DeserializeOwned>(
-    client: Client,
-    group: String,
-    notify: impl Fn(ChangeNotice<Name>),
-) {
-    loop {
-        let mut watch = match client.watch(&group, [TOPIC]).await {
-            Ok(watch) => watch,
-            Err(error) => {
-                tracing::warn!(group, "failed to watch the group: {error}");
-                sleep(RETRY_DELAY).await;
-                continue;
+impl Group {
+    /// Calls `notify` for every change, with a log index that includes it. Never returns. Events are only hints: anything
+    /// that they omit is queried from the change index.
+    pub(crate) async fn follow<Name: DeserializeOwned>(
+        &self,
+        identity: &Identity,
+        notify: impl Fn(ChangeNotice<Name>, u64),
+    ) {
+        let announce = |notice: ChangeNotice<Name>, index, revision| {
+            if !matches!(&notice, ChangeNotice::Changed(names) if names.is_empty()) {
+                self.record_change(index);
+                notify(notice, index);
             }
+            self.watermark.lock().record_followed(revision);
         };
-        // The group may have been re-created since the last watch, and reuse revisions for different changes.
-        // Querying from a future revision makes it report that anything may have changed.
-        let mut seen = u64::MAX;
-        let mut must_query = true;
         loop {
-            if must_query {
-                match query_changes::<Name>(&client, &group, seen).await {
-                    Ok(changes) => {
-                        seen = changes.revision;
-                        must_query = changes.more;
-                        notify(if changes.all {
-                            ChangeNotice::All
-                        } else {
-                            ChangeNotice::Changed(changes.names)
-                        });
-                    }
-                    Err(refusal) => {
-                        tracing::warn!(group, "failed to query changes: {refusal}");
-                        sleep(RETRY_DELAY).await;
-                    }
+            let mut events = match identity.link().watch(&self.name).await {
+                Ok(events) => events,
+                Err(failure) => {
+                    tracing::warn!(group = self.name, "failed to watch the group: {}", failure.refusal);
+                    self.sleep(RETRY_DELAY).await;
+                    continue;
                 }
-                continue;
+            };
+            // The group may have been re-created since the last watch, and reuse revisions for different changes.
+            // Querying from a future revision makes it report that anything may have changed.
+            let (mut seen, mut must_query) = (u64::MAX, true);
+            loop {
+                if must_query {
+                    let read =
+                        self.read(identity, &json!({ "changes": { "since": seen } }), Read::Current).await;
+                    match read.and_then(|(reply, origin)| Ok((parse_reply::<Changes<Name>>(&reply)?, origin)))
+                    {
+                        Ok((Changes { revision, names, all, more }, origin)) => {
+                            (seen, must_query) = (revision, more);
+                            announce(
+                                if all { ChangeNotice::All } else { ChangeNotice::Changed(names) },
+                                origin.applied,
+                                seen,
+                            );
+                        }
+                        Err(refusal) => {
+                            tracing::warn!(group = self.name, "failed to query changes: {refusal}");
+                            self.sleep(RETRY_DELAY).await;
+                        }
+                    }
+                    continue;
+                }
+                match self.environment.timeout(POLL_INTERVAL, events.next()).await {
+                    Some(Some(Event::Changed { payload, index })) => match apply_event(&payload, &mut seen) {
+                        Some(notice) => announce(notice, index, seen),
+                        None => must_query = true,
+                    },
+                    Some(Some(Event::Missed)) | None => must_query = true,
+                    Some(None) => break,
+                }
             }
-            match timeout(POLL_INTERVAL, watch.next()).await {
-                Ok(Some(Ok(Watched::Event(event)))) => match apply_event(&event.payload, &mut seen) {
-                    Some(notice) => notify(notice),
-                    None => must_query = true,
-                },
-                Ok(Some(Ok(Watched::Missed(_)))) | Err(_) => must_query = true,
-                Ok(Some(Err(_)) | None) => break,
-            }
+            self.sleep(REOPEN_DELAY).await;
         }
-        sleep(REOPEN_DELAY).await;
     }
 }
 

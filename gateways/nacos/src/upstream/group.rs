@@ -1,20 +1,21 @@
 //! Monitors one group's availability, and chooses between current data, stale data and a refusal.
 
-use super::{Identity, into_reply, is_outage, parse_reply, probe_query};
+use super::{Identity, into_reply, parse_reply, probe_query};
+use crate::environment::{Cause, Environment, Failure};
 use crate::guarded::Guarded;
 use crate::refusal::{Refusal, RefusalKind};
+use crate::watched::Watched;
 use bytes::Bytes;
 use nacos_rules::changes::Changes;
 use quorate_client::Consistency;
 use quorate_nacos_decisions::availability::{Phase, Silence, TICK};
-use quorate_nacos_decisions::last_known::Origin;
+use quorate_nacos_decisions::freshness::{Origin, Watermark};
 use serde::{Serialize, de::IgnoredAny};
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
-use tokio::sync::{Semaphore, watch};
-use tokio::time::sleep;
-use tonic::Code;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::sync::Semaphore;
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -39,23 +40,26 @@ pub(crate) enum Read {
 #[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) name: String,
-    silence: watch::Sender<Silence>,
+    pub(crate) environment: Arc<dyn Environment>,
+    silence: Watched<Silence>,
+    available_since: Guarded<Duration>,
     has_had_outage: AtomicBool,
-    /// A replica that has applied this log index has every change that the probes have seen.
-    changed_index: AtomicU64,
+    pub(crate) watermark: Guarded<Watermark>,
     /// The limit that causes the current silence, with its remedy.
     exceeded_limit: Guarded<Option<String>>,
-    stale_read_failed: Guarded<Option<Instant>>,
+    stale_read_failed: Guarded<Option<Duration>>,
     optional_reads: Semaphore,
 }
 
 impl Group {
-    pub(crate) fn new(name: String) -> Self {
+    pub(crate) fn new(name: String, environment: Arc<dyn Environment>) -> Self {
         Self {
             name,
-            silence: watch::Sender::default(),
+            environment,
+            silence: Watched::default(),
+            available_since: Guarded::default(),
             has_had_outage: AtomicBool::new(false),
-            changed_index: AtomicU64::new(0),
+            watermark: Guarded::default(),
             exceeded_limit: Guarded::default(),
             stale_read_failed: Guarded::default(),
             optional_reads: Semaphore::new(OPTIONAL_READS_MAX),
@@ -63,7 +67,7 @@ impl Group {
     }
 
     pub(crate) fn phase(&self) -> Phase {
-        self.silence.borrow().phase()
+        self.silence.read(|silence| silence.phase())
     }
 
     pub(crate) fn has_had_outage(&self) -> bool {
@@ -74,21 +78,29 @@ impl Group {
         self.exceeded_limit.lock().clone().filter(|_| self.phase() != Phase::Available)
     }
 
-    pub(crate) fn changed_index(&self) -> u64 {
-        self.changed_index.load(Ordering::Relaxed)
+    pub(crate) fn now(&self) -> Duration {
+        self.environment.now()
     }
 
-    pub(crate) fn set_changed_index(&self, index: u64) {
-        self.changed_index.store(index, Ordering::Relaxed);
+    pub(crate) async fn sleep(&self, duration: Duration) {
+        self.environment.sleep(duration).await;
     }
 
-    /// Returns whether a reply may lack known changes, so that it cannot prove anything absent.
-    pub(crate) fn is_behind(&self, origin: Origin) -> bool {
-        origin.current_at.is_none() && origin.applied < self.changed_index()
+    pub(crate) fn available_since(&self) -> Duration {
+        *self.available_since.lock()
+    }
+
+    pub(crate) fn record_change(&self, index: u64) {
+        self.watermark.lock().record_change(index, self.now());
+    }
+
+    /// See [`Watermark::floor`].
+    pub(crate) fn floor(&self) -> u64 {
+        self.watermark.lock().floor()
     }
 
     fn update(&self, next: impl FnOnce(Silence) -> Silence) {
-        self.silence.send_if_modified(|silence| {
+        self.silence.update(|silence| {
             let before = silence.phase();
             *silence = next(*silence);
             match (before, silence.phase()) {
@@ -103,6 +115,7 @@ impl Group {
                 (Phase::Outage, _) => tracing::info!(group = self.name, "the group is available again"),
                 _ => {}
             }
+            *self.available_since.lock() = self.now();
             true
         });
     }
@@ -117,27 +130,21 @@ impl Group {
     }
 
     pub(crate) async fn wait_until(&self, condition: impl Fn(Phase) -> bool) {
-        // Cannot fail, because `self` owns the sender.
-        self.silence.subscribe().wait_for(|silence| condition(silence.phase())).await.ok();
+        self.silence.wait_until(|silence| condition(silence.phase())).await;
     }
 
     /// Probes the group, and measures its silence. Never returns.
     pub(crate) async fn monitor(&self, identity: &Identity) {
         let count = async {
             loop {
-                sleep(TICK).await;
+                self.sleep(TICK).await;
                 self.update(Silence::after_tick);
             }
         };
         let probe = async {
-            let mut seen = None;
             loop {
-                if let Ok((revision, Origin { applied, .. })) = self.probe(identity).await
-                    && (seen.replace(revision) != Some(revision) || applied < self.changed_index())
-                {
-                    self.set_changed_index(applied);
-                }
-                sleep(PROBE_INTERVAL).await;
+                self.probe(identity).await.ok();
+                self.sleep(PROBE_INTERVAL).await;
             }
         };
         tokio::join!(count, probe, self.diagnose_silences(identity));
@@ -148,22 +155,26 @@ impl Group {
     async fn diagnose_silences(&self, identity: &Identity) {
         loop {
             self.wait_until(|phase| phase != Phase::Available).await;
-            let client = identity.client().with_deadline(DIAGNOSIS_TIMEOUT);
-            match Box::pin(client.query(&self.name, probe_query().to_string(), Consistency::Lease)).await {
+            let request = probe_query().to_string().into();
+            match identity
+                .link()
+                .query(&self.name, request, Consistency::Lease, Some(DIAGNOSIS_TIMEOUT))
+                .await
+            {
                 Ok(_) => self.record_answer(),
-                Err(error) => {
-                    *self.exceeded_limit.lock() = (error.code == Code::ResourceExhausted)
-                        .then(|| format!("{}; {}", error.message, error.cure));
-                }
+                Err(Failure { cause: Cause::Limit(limit), .. }) => *self.exceeded_limit.lock() = Some(limit),
+                Err(_) => *self.exceeded_limit.lock() = None,
             }
-            sleep(PROBE_INTERVAL).await;
+            self.sleep(PROBE_INTERVAL).await;
         }
     }
 
-    /// Reads the current revision.
-    pub(crate) async fn probe(&self, identity: &Identity) -> Result<(u64, Origin), Refusal> {
+    /// Reads the current revision, which needs a quorum.
+    pub(crate) async fn probe(&self, identity: &Identity) -> Result<(), Refusal> {
         let (reply, origin) = self.read(identity, &probe_query(), Read::Current).await?;
-        Ok((parse_reply::<Changes<IgnoredAny>>(&reply)?.revision, origin))
+        let revision = parse_reply::<Changes<IgnoredAny>>(&reply)?.revision;
+        self.watermark.lock().record_probe(revision, origin, self.now());
+        Ok(())
     }
 
     /// Checks a permission locally, for a request that does not reach the cluster with the caller's token.
@@ -205,10 +216,11 @@ impl Group {
     ) -> Result<(Bytes, Origin), Refusal> {
         let request = serde_json::to_vec(query)
             .map_err(|error| RefusalKind::Internal.with_message(error.to_string()))?;
-        let (client, current_at) = (identity.client(), (read == Read::Current).then(Instant::now));
+        let (link, current_at) = (identity.link(), (read == Read::Current).then(|| self.now()));
+        let is_outage = |failure: &Failure| failure.cause == Cause::Outage;
         let queried = if let Read::Stale { is_optional } = read {
             if is_optional
-                && self.stale_read_failed.lock().is_some_and(|at| at.elapsed() < OPTIONAL_READ_PAUSE)
+                && self.stale_read_failed.lock().is_some_and(|at| self.now() < at + OPTIONAL_READ_PAUSE)
             {
                 return Err(self.unknown());
             }
@@ -216,13 +228,12 @@ impl Group {
                 .then(|| self.optional_reads.try_acquire())
                 .transpose()
                 .map_err(|_| self.unknown())?;
-            let client =
-                client.with_deadline(if is_optional { OPTIONAL_READ_TIMEOUT } else { STALE_READ_TIMEOUT });
-            let result = Box::pin(client.query(&self.name, request, Consistency::Local)).await;
-            *self.stale_read_failed.lock() = result.as_ref().is_err_and(is_outage).then(Instant::now);
+            let timeout = if is_optional { OPTIONAL_READ_TIMEOUT } else { STALE_READ_TIMEOUT };
+            let result = link.query(&self.name, request.into(), Consistency::Local, Some(timeout)).await;
+            *self.stale_read_failed.lock() = result.as_ref().is_err_and(is_outage).then(|| self.now());
             result?
         } else {
-            let result = Box::pin(client.query(&self.name, request, Consistency::Lease)).await;
+            let result = link.query(&self.name, request.into(), Consistency::Lease, None).await;
             // Any node can refuse a token or a rate, so a refusal shows neither an outage nor its end.
             if result.as_ref().err().is_none_or(|error| !is_outage(error) && self.phase() == Phase::Available)
             {
@@ -230,14 +241,14 @@ impl Group {
             }
             result?
         };
-        Ok((into_reply(queried.outcome)?, Origin { applied: queried.applied, current_at }))
+        Ok((into_reply(queried.outcome)?, self.watermark.lock().origin(queried.index, current_at)))
     }
 
     /// Runs a query whose reply is not cached. Without a quorum, a replica answers unless it is behind.
     pub(crate) async fn query(&self, identity: &Identity, query: &impl Serialize) -> Result<Bytes, Refusal> {
         let stale = async {
             let (reply, origin) = self.read(identity, query, Read::Stale { is_optional: false }).await?;
-            if self.is_behind(origin) { Err(self.unknown()) } else { Ok((reply, origin)) }
+            if origin.is_behind() { Err(self.unknown()) } else { Ok((reply, origin)) }
         };
         Ok(self.or_stale(self.read(identity, query, Read::Current), stale).await?.0)
     }
@@ -264,6 +275,7 @@ impl Group {
         };
         match result {
             Err(refusal) if !is_current => tokio::select! {
+                biased;
                 result = current => result,
                 () = self.wait_until(|phase| phase == Phase::Outage) => Err(refusal),
             },
@@ -309,8 +321,13 @@ mod tests {
     use std::future::{pending, ready};
     use tokio::task::yield_now;
 
+    fn available() -> Group {
+        let nodes = crate::system::Nodes { addresses: Vec::new(), ca_certificates: None };
+        Group::new("nacos/config".to_owned(), nodes.into_environment())
+    }
+
     fn suspect() -> Group {
-        let group = Group::new("nacos/config".to_owned());
+        let group = available();
         while group.phase() != Phase::Suspect {
             group.update(Silence::after_tick);
         }
@@ -333,9 +350,7 @@ mod tests {
 
     #[tokio::test]
     async fn outage_refuses_waiting_changes_and_says_whether_they_were_sent() {
-        for (group, expected) in
-            [(suspect(), "nothing was changed"), (Group::new(String::new()), "may still")]
-        {
+        for (group, expected) in [(suspect(), "nothing was changed"), (available(), "may still")] {
             let (changed, ()) = tokio::join!(group.change::<()>(pending()), async {
                 yield_now().await;
                 group.assume_outage();

@@ -1,43 +1,43 @@
-//! Holds the gateway's state for one token: its cluster client, its role and its command queues.
+//! Holds the gateway's state for one token: its link to the cluster, its role and its command queues.
 
-use super::{Submitter, Writer};
+use super::{Writer, into_reply};
+use crate::environment::{Link, Retries};
 use crate::guarded::Guarded;
-use quorate_client::{Client, TokenRole};
+use crate::refusal::Refusal;
+use bytes::Bytes;
+use quorate_client::TokenRole;
 use quorate_nacos_decisions::verified::Verified;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-/// The holder of a token, or the anonymous caller, with the cluster client and queues that carry its
+/// The holder of a token, or the anonymous caller, with the link and queues that carry its
 /// requests.
 #[derive(Debug)]
 pub(crate) struct Identity {
-    client: Client,
+    link: Arc<dyn Link>,
     name: Option<String>,
     /// The token, as last described by the cluster.
     token: Guarded<Option<Verified>>,
-    /// The `Submitter` that sends this identity's commands to each group, by group name.
-    submitters: Guarded<HashMap<String, Arc<Submitter>>>,
+    /// By the name of their group.
     writers: Guarded<HashMap<String, Writer>>,
-    last_used: Guarded<Instant>,
+    last_used: Guarded<Option<Duration>>,
 }
 
 impl Identity {
-    /// Creates an identity whose requests go through `client`. `token` is the cluster's description of the
-    /// client's token, if one was looked up.
-    pub(crate) fn new(client: Client, token: Option<Verified>) -> Arc<Self> {
+    /// `token` is the description of the link's token, if one was looked up.
+    pub(crate) fn new(link: Arc<dyn Link>, token: Option<Verified>) -> Arc<Self> {
         Arc::new(Self {
-            client,
+            link,
             name: token.as_ref().map(|token| token.name.clone()),
             token: Guarded::new(token),
-            submitters: Guarded::default(),
             writers: Guarded::default(),
-            last_used: Guarded::new(Instant::now()),
+            last_used: Guarded::default(),
         })
     }
 
-    pub(crate) fn client(&self) -> &Client {
-        &self.client
+    pub(crate) fn link(&self) -> &dyn Link {
+        &*self.link
     }
 
     /// Returns the token's name, or `None` without a token.
@@ -72,10 +72,6 @@ impl Identity {
         self.expires_ms().is_some_and(|expires_ms| expires_ms <= now_ms)
     }
 
-    pub(crate) fn token(&self) -> Option<Verified> {
-        self.token.lock().clone()
-    }
-
     /// Stores the token's current description. Returns whether the token has lost a permission.
     pub(crate) fn update(&self, current: Verified) -> bool {
         let mut token = self.token.lock();
@@ -90,26 +86,34 @@ impl Identity {
         self.token.lock().as_ref().is_none_or(|token| token.permits(is_write, tenant, namespace))
     }
 
-    /// Returns this identity's command submitter for `group`, creating it on first use.
-    pub(crate) fn submitter(&self, group: &str) -> Arc<Submitter> {
-        let mut submitters = self.submitters.lock();
-        let new = || Arc::new(Submitter::new(&self.client, group, self.is_limited()));
-        submitters.entry(group.to_owned()).or_insert_with(new).clone()
+    /// Submits a command, and waits through any outage. Returns its reply and its log index.
+    pub(crate) async fn submit(
+        &self,
+        group: &str,
+        command: Bytes,
+        is_idempotent: bool,
+    ) -> Result<(Bytes, u64), Refusal> {
+        let answered =
+            self.link.submit(group, command, Retries { uses_key: self.is_limited(), is_idempotent }).await?;
+        Ok((into_reply(answered.outcome)?, answered.index))
     }
 
-    /// Returns the `Writer` that queues this identity's service registry operations for `group`, starting it
-    /// on first use.
+    /// Returns the queue of this identity's operations for a registry.
     pub(crate) fn writer(&self, group: &str) -> Writer {
-        let submitter = self.submitter(group);
-        self.writers.lock().entry(group.to_owned()).or_insert_with(|| Writer::start(submitter)).clone()
+        self.writers.lock().entry(group.to_owned()).or_insert_with(|| self.separate_writer(group)).clone()
+    }
+
+    /// Starts a queue that no backlog of the usual one delays.
+    pub(crate) fn separate_writer(&self, group: &str) -> Writer {
+        Writer::start(self.link.clone(), group, Retries { uses_key: self.is_limited(), is_idempotent: true })
     }
 
     /// Records that the identity has just made a request.
-    pub(crate) fn mark_used(&self) {
-        *self.last_used.lock() = Instant::now();
+    pub(crate) fn mark_used(&self, now: Duration) {
+        *self.last_used.lock() = Some(now);
     }
 
-    pub(crate) fn was_used_within(&self, time: Duration) -> bool {
-        self.last_used.lock().elapsed() < time
+    pub(crate) fn was_used_within(&self, time: Duration, now: Duration) -> bool {
+        self.last_used.lock().is_some_and(|at| now < at + time)
     }
 }

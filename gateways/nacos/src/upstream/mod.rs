@@ -4,31 +4,18 @@ mod follow;
 mod group;
 mod identity;
 mod operation_guard;
-mod submit;
 mod write;
 
-pub(crate) use follow::{ChangeNotice, watch_changes};
+pub(crate) use follow::ChangeNotice;
 pub(crate) use group::{Group, Read};
 pub(crate) use identity::Identity;
 pub(crate) use operation_guard::OperationGuard;
-pub(crate) use submit::Submitter;
 pub(crate) use write::{AnswerReceiver, Writer};
 
 use crate::refusal::{Refusal, RefusalKind, add_upgrade_remedy};
 use bytes::Bytes;
-use quorate_client::{Client, ClientError, Consistency, Outcome, reason};
-use serde::Serialize;
+use quorate_client::Outcome;
 use serde_json::Value;
-use tonic::Code;
-
-/// Returns whether a request failed for lack of a reachable node or a quorum.
-pub(crate) fn is_outage(error: &ClientError) -> bool {
-    match error.reason.as_str() {
-        reason::PAUSED | reason::GROUP_FROZEN => false,
-        reason::NOT_LEADER | reason::NO_QUORUM => true,
-        _ => matches!(error.code, Code::Unavailable | Code::DeadlineExceeded),
-    }
-}
 
 /// Returns the query for the current revision, which every version of both plugins answers cheaply.
 pub(crate) fn probe_query() -> Value {
@@ -60,17 +47,6 @@ pub(crate) fn into_reply(outcome: Outcome) -> Result<Bytes, Refusal> {
             Err(RefusalKind::Internal.with_message(format!("the plugin trapped: {message}")))
         }
     }
-}
-
-/// Runs a linearizable query on a group, using the leader lease.
-pub(crate) async fn query_group(
-    client: &Client,
-    group: &str,
-    query: &impl Serialize,
-) -> Result<Bytes, Refusal> {
-    let request =
-        serde_json::to_vec(query).map_err(|error| RefusalKind::Internal.with_message(error.to_string()))?;
-    into_reply(client.query(group, request, Consistency::Lease).await?.outcome)
 }
 
 /// Parses a plugin's JSON reply.

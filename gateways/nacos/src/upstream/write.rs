@@ -1,7 +1,8 @@
 //! Batches operations into commands for the registry. Each caller's operations are applied in order, and a
 //! session deduplicates retries.
 
-use super::{OperationGuard, Submitter, parse_reply};
+use super::{OperationGuard, into_reply, parse_reply};
+use crate::environment::{Link, Retries};
 use crate::refusal::{Refusal, RefusalKind};
 use nacos_rules::naming::{Answer, Operation};
 use std::sync::Arc;
@@ -13,8 +14,8 @@ const QUEUE_CAPACITY: usize = 4096;
 const BATCH_BYTES_MAX: usize = 256 * 1024;
 const BATCH_WEIGHT_MAX: usize = 500;
 
-/// Receives the result of an operation.
-pub(crate) type AnswerReceiver = oneshot::Receiver<Result<Answer, Refusal>>;
+/// Receives the answer to an operation, with the log index of its command.
+pub(crate) type AnswerReceiver = oneshot::Receiver<Result<(Answer, u64), Refusal>>;
 
 /// An operation that is queued for submission.
 #[derive(Debug)]
@@ -22,7 +23,7 @@ struct QueuedOperation {
     line: String,
     /// The number of instances that the operation publishes, but at least 1.
     weight: usize,
-    answer_sender: oneshot::Sender<Result<Answer, Refusal>>,
+    answer_sender: oneshot::Sender<Result<(Answer, u64), Refusal>>,
     /// The client connection that the operation belongs to, if any. The operation is skipped once that client
     /// disconnects.
     client: Option<OperationGuard>,
@@ -31,6 +32,13 @@ struct QueuedOperation {
 /// Queues the operations of one caller. Its background task ends when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct Writer(mpsc::Sender<QueuedOperation>);
+
+/// The destination of a writer's commands.
+struct Submitter {
+    link: Arc<dyn Link>,
+    group: String,
+    retries: Retries,
+}
 
 fn next_batch(first: QueuedOperation, queue: &mut mpsc::Receiver<QueuedOperation>) -> Vec<QueuedOperation> {
     let (mut bytes, mut weight) = (first.line.len(), first.weight);
@@ -48,7 +56,7 @@ fn next_batch(first: QueuedOperation, queue: &mut mpsc::Receiver<QueuedOperation
 }
 
 /// Submits the queued operations in batches, with one command in flight at a time.
-async fn run_writer(submitter: Arc<Submitter>, mut queue: mpsc::Receiver<QueuedOperation>) {
+async fn run_writer(submitter: Submitter, mut queue: mpsc::Receiver<QueuedOperation>) {
     while let Some(first) = queue.recv().await {
         let batch = next_batch(first, &mut queue);
         if batch.is_empty() {
@@ -66,7 +74,9 @@ async fn run_writer(submitter: Arc<Submitter>, mut queue: mpsc::Receiver<QueuedO
 /// several may have failed because of its size, or because of one of them.
 async fn submit_batch(submitter: &Submitter, batch: Vec<QueuedOperation>) -> Vec<QueuedOperation> {
     let lines: Vec<&str> = batch.iter().map(|queued| queued.line.as_str()).collect();
-    let answers = submitter.submit(lines.join("\n").into(), true).await;
+    let answered = submitter.link.submit(&submitter.group, lines.join("\n").into(), submitter.retries).await;
+    let index = answered.as_ref().map_or(0, |answered| answered.index);
+    let answers = answered.and_then(|answered| into_reply(answered.outcome));
     // A batch may run out of fuel although each of its operations fits. The plugin also rejects all of it
     // for one operation that is forbidden or too new. Neither changes anything.
     let may_succeed_alone = |refusal: &Refusal| {
@@ -82,7 +92,7 @@ async fn submit_batch(submitter: &Submitter, batch: Vec<QueuedOperation>) -> Vec
     for queued in batch {
         let answer = match (&answers, lines.next()) {
             (Err(refusal), _) => Err(refusal.clone()),
-            (Ok(_), Some(line)) => parse_reply(line),
+            (Ok(_), Some(line)) => parse_reply(line).map(|answer| (answer, index)),
             (Ok(_), None) => Err(RefusalKind::Internal.with_message("the registry's reply is incomplete")),
         };
         // The caller may have stopped waiting.
@@ -92,9 +102,9 @@ async fn submit_batch(submitter: &Submitter, batch: Vec<QueuedOperation>) -> Vec
 }
 
 impl Writer {
-    pub(crate) fn start(submitter: Arc<Submitter>) -> Self {
+    pub(crate) fn start(link: Arc<dyn Link>, group: &str, retries: Retries) -> Self {
         let (operations, queue) = mpsc::channel(QUEUE_CAPACITY);
-        tokio::spawn(run_writer(submitter, queue));
+        tokio::spawn(run_writer(Submitter { link, group: group.to_owned(), retries }, queue));
         Self(operations)
     }
 
@@ -107,7 +117,7 @@ impl Writer {
     ) -> Result<AnswerReceiver, Refusal> {
         let line = serde_json::to_string(operation)
             .map_err(|error| RefusalKind::Internal.with_message(error.to_string()))?;
-        let weight = match operation {
+        let weight = match operation.untimed() {
             Operation::Publish { instances, .. } => instances.len().max(1),
             _ => 1,
         };
@@ -122,18 +132,10 @@ impl Writer {
         &self,
         operation: &Operation,
         client: Option<OperationGuard>,
-    ) -> Result<Answer, Refusal> {
+    ) -> Result<(Answer, u64), Refusal> {
         let received = self.enqueue(operation, client).await?.await;
         received.map_err(|_| {
             RefusalKind::Unavailable.with_message("the client disconnected, or the gateway is shutting down")
         })?
-    }
-
-    /// Executes an operation that belongs to no connection. A refusal by the registry is returned as an error.
-    pub(crate) async fn execute_checked(&self, operation: &Operation) -> Result<Answer, Refusal> {
-        match self.execute(operation, None).await? {
-            Answer::Refused(refused) => Err(refused.into()),
-            answer => Ok(answer),
-        }
     }
 }

@@ -1,18 +1,19 @@
 //! Parses and matches IP networks in CIDR notation.
 
+use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
 /// An IP network, such as `10.0.0.0/8`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Network {
+pub struct Network {
     base: IpAddr,
     prefix_len: u32,
 }
 
 impl Network {
     #[must_use]
-    pub(crate) fn contains(&self, address: IpAddr) -> bool {
+    pub fn contains(&self, address: IpAddr) -> bool {
         match (self.base, address) {
             (IpAddr::V4(base), IpAddr::V4(address)) => {
                 (base.to_bits() ^ address.to_bits()).leading_zeros() >= self.prefix_len
@@ -22,6 +23,12 @@ impl Network {
             }
             _ => false,
         }
+    }
+}
+
+impl fmt::Display for Network {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}/{}", self.base, self.prefix_len)
     }
 }
 

@@ -9,6 +9,7 @@ use hyper::header::{CONNECTION, HOST, HeaderName, USER_AGENT};
 use hyper::http::uri::PathAndQuery;
 use hyper_util::rt::TokioIo;
 use nacos_rules::clusters::Checker;
+use quorate_nacos_decisions::checks::CheckResult;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -20,15 +21,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The limit on a response's status line and headers. The body is not read.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum CheckResult {
-    Passed,
-    /// Nothing listens on the port, or the instance reports an error.
-    Refused,
-    /// A failure that may be transient.
-    Unreachable,
-}
 
 pub(super) async fn check(address: SocketAddr, checker: &Checker) -> CheckResult {
     let stream = match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {

@@ -1,10 +1,9 @@
 //! Submits commands through a session, so that retries are deduplicated.
 
-use super::{into_reply, is_outage};
-use crate::environment::random_id;
+use super::{is_outage, random_id};
 use crate::refusal::{Refusal, RefusalKind};
 use bytes::Bytes;
-use quorate_client::{Client, ClientError, Session, reason};
+use quorate_client::{Client, ClientError, Session, Submitted, reason};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -20,11 +19,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Submits commands to one group through a session, and retries them while the group has no leader.
 #[derive(Debug)]
-pub(crate) struct Submitter {
+pub(super) struct Submitter {
     client: Client,
     group: String,
-    /// Whether to use idempotency keys, for a token that may not open sessions.
-    uses_keys: bool,
     session: Mutex<Option<Arc<Session>>>,
 }
 
@@ -39,8 +36,8 @@ fn is_retryable(error: &ClientError) -> bool {
 }
 
 impl Submitter {
-    pub(crate) fn new(client: &Client, group: &str, uses_keys: bool) -> Self {
-        Self { client: client.clone(), group: group.to_owned(), uses_keys, session: Mutex::new(None) }
+    pub(super) fn new(client: &Client, group: &str) -> Self {
+        Self { client: client.clone(), group: group.to_owned(), session: Mutex::new(None) }
     }
 
     async fn session(&self) -> Result<Arc<Session>, ClientError> {
@@ -60,7 +57,7 @@ impl Submitter {
         }
     }
 
-    async fn submit_with_key(&self, command: Bytes) -> Result<Bytes, Refusal> {
+    pub(super) async fn submit_with_key(&self, command: Bytes) -> Result<Submitted, Refusal> {
         let (group, key, started) = (self.client.group(&self.group), random_id(), Instant::now());
         loop {
             match group.submit_with_key(&key, command.clone()).await {
@@ -70,17 +67,14 @@ impl Submitter {
                 {
                     sleep(RETRY_DELAY).await;
                 }
-                result => return into_reply(result?.outcome),
+                result => return Ok(result?),
             }
         }
     }
 
     /// Submits a command, retrying until it has an outcome. If the session expires while the outcome is
     /// unknown, the command is resubmitted in a new session only if `is_idempotent` is set.
-    pub(crate) async fn submit(&self, command: Bytes, is_idempotent: bool) -> Result<Bytes, Refusal> {
-        if self.uses_keys {
-            return Box::pin(self.submit_with_key(command)).await;
-        }
+    pub(super) async fn submit(&self, command: Bytes, is_idempotent: bool) -> Result<Submitted, Refusal> {
         loop {
             let session = match self.session().await {
                 Ok(session) => session,
@@ -95,7 +89,7 @@ impl Submitter {
             let mut is_outcome_unknown = false;
             loop {
                 match pending.submit().await {
-                    Ok(submitted) => return into_reply(submitted.outcome),
+                    Ok(submitted) => return Ok(submitted),
                     Err(error) if error.reason == reason::SESSION_EXPIRED => {
                         self.discard_session(&session).await;
                         if is_outcome_unknown && !is_idempotent {

@@ -1,14 +1,13 @@
-//! Advertises this gateway's address in a registry, and learns the addresses of the others.
+//! Advertises this gateway's address in a registry, and observes the leases of the others.
 
 use super::Naming;
 use crate::refusal::Refusal;
 use crate::upstream::{Read, parse_reply};
 use nacos_rules::inspection::Gateways;
 use nacos_rules::naming::{Operation, Query};
-use std::time::Duration;
-use tokio::time::sleep;
+use quorate_nacos_decisions::peers::POLL_INTERVAL;
+use std::net::SocketAddr;
 
-const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// A gateway is no longer listed after it has missed three keep-alives.
 const SILENT_MS_MAX: u64 = 15_000;
 
@@ -18,19 +17,26 @@ impl Naming {
         self.addresses.lock().clone()
     }
 
+    /// Returns whether it is this gateway's task to check `address`.
+    pub(crate) fn is_assigned(&self, address: SocketAddr) -> bool {
+        self.peers.lock().is_assigned(address, &self.gateway_name(), self.group.now())
+    }
+
     /// Keeps `own` advertised through new leases and plugin upgrades. Never returns.
-    pub(crate) async fn exchange_addresses(&self, own: Option<&String>) {
+    pub(crate) async fn follow_leases(&self, own: Option<&String>) {
         loop {
-            if let Err(refusal) = self.try_exchange_addresses(own).await {
+            if let Err(refusal) = self.try_follow_leases(own).await {
                 tracing::debug!("failed to update the server list: {refusal}");
             }
-            sleep(POLL_INTERVAL).await;
+            self.group.sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn try_exchange_addresses(&self, own: Option<&String>) -> Result<(), Refusal> {
+    async fn try_follow_leases(&self, own: Option<&String>) -> Result<(), Refusal> {
         let (reply, _) = self.group.read(&self.gateway_identity, &Query::Gateways, Read::Current).await?;
-        let (leases, gateway) = (parse_reply::<Gateways>(&reply)?.gateways, self.gateway_name());
+        let gateways: Gateways = parse_reply(&reply)?;
+        self.peers.lock().observe(&gateways, self.group.now());
+        let (leases, gateway) = (gateways.gateways, self.gateway_name());
         let live = leases.iter().filter(|lease| lease.silent_ms <= SILENT_MS_MAX);
         *self.addresses.lock() = live.filter_map(|lease| lease.address.clone()).collect();
         if let Some(address) = own.cloned()

@@ -1,0 +1,148 @@
+//! Decides what becomes of the overlay's changes once the registry is available.
+//!
+//! Every change is submitted with the time at which it was accepted, and the registry keeps the later of two conflicting
+//! ones. A registration whose heartbeats have stopped needs more care. The instance is either dead, or sends them to
+//! another gateway, and the registry cannot tell yet, because its clock stood still in the outage:
+//!
+//! | Time | Event | The registry has | This gateway shows |
+//! | --- | --- | --- | --- |
+//! | 0 s | In an outage, a stored instance registers again, and then dies | Healthy | Healthy |
+//! | 30 s | It expires in the overlay | Healthy | Nothing |
+//! | 60 s | The quorum returns. The change is *held*, and keeps hiding the stored copy. | Healthy | Nothing |
+//! | 75 s | The registry misses its heartbeats | Unhealthy | Nothing |
+//! | 90 s | The registry removes it, so the change is dropped | Nothing | Nothing |
+//!
+//! Had the registry still called it healthy at 85 s, it would be alive, and the change would be submitted.
+
+use crate::overlay::{Change, Entry, Liveness, Owner};
+use crate::services::Known;
+use nacos_rules::naming::{Instance, Operation, ServiceName};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+const CHANGES_PER_ROUND: usize = 2000;
+/// The registry judges an instance at its gateway's keep-alives, of which two fit in this time.
+const KEEP_ALIVES: Duration = Duration::from_secs(10);
+/// It judges the instances of a dead gateway only when that lease expires.
+const LEASE: Duration = Duration::from_secs(60);
+
+/// The registry's current period of availability.
+#[derive(Clone, Copy, Debug)]
+pub struct Recovery {
+    pub since: Duration,
+    pub has_silent_gateways: bool,
+}
+
+/// The work of one round.
+#[derive(Debug)]
+pub struct Plan<Sender> {
+    pub submissions: Vec<(ServiceName, Owner, Entry<Sender>)>,
+    /// The changes to settle without a submission, each with its sequence number.
+    pub dropped: Vec<(ServiceName, Owner, u64)>,
+    /// The services that must be read before their changes can be judged.
+    pub reads: BTreeSet<ServiceName>,
+}
+
+enum Step {
+    Submit,
+    Hold,
+    Drop,
+    Read,
+}
+
+impl<Sender: Clone> Known<Sender> {
+    #[must_use]
+    pub fn plan(&self, recovery: Recovery, now: Duration) -> Plan<Sender> {
+        let mut plan = Plan { submissions: Vec::new(), dropped: Vec::new(), reads: BTreeSet::new() };
+        for (service, owner, entry) in self.overlay.entries() {
+            match self.step(service, &entry.change, recovery, now) {
+                Step::Submit => plan.submissions.push((service.clone(), owner.clone(), entry.clone())),
+                Step::Hold => {}
+                Step::Drop => plan.dropped.push((service.clone(), owner.clone(), entry.sequence)),
+                Step::Read => drop(plan.reads.insert(service.clone())),
+            }
+            if plan.submissions.len() == CHANGES_PER_ROUND {
+                break;
+            }
+        }
+        plan
+    }
+
+    fn step(&self, service: &ServiceName, change: &Change, recovery: Recovery, now: Duration) -> Step {
+        let Change::Register {
+            instance,
+            timeouts: (unhealthy_s, _),
+            liveness: liveness @ (Liveness::Silent | Liveness::Expired),
+            ..
+        } = change
+        else {
+            return Step::Submit;
+        };
+        let Some(view) =
+            self.views.peek(service).filter(|_| self.views.stored_at(service) > Some(recovery.since))
+        else {
+            return Step::Read;
+        };
+        let is_copy = |stored: &&Instance| {
+            stored.number.is_some() && (&stored.ip, stored.port) == (&instance.ip, instance.port)
+        };
+        let lease = if recovery.has_silent_gateways { LEASE } else { Duration::ZERO };
+        let is_judged =
+            now >= recovery.since + Duration::from_secs((*unhealthy_s).into()) + KEEP_ALIVES + lease;
+        match view.instances.iter().find(is_copy) {
+            Some(stored) if stored.healthy && is_judged => Step::Submit,
+            None if *liveness == Liveness::Expired => Step::Drop,
+            _ => Step::Hold,
+        }
+    }
+}
+
+/// Returns the operation with which the gateway of this name submits a change.
+#[must_use]
+pub fn operation(gateway: String, service: ServiceName, owner: Owner, change: Change) -> Option<Operation> {
+    match (owner, change) {
+        (Owner::Connection(connection), Change::Publish { instances, .. }) => {
+            Some(Operation::Publish { gateway, connection, service, instances })
+        }
+        (_, Change::Register { instance, timeouts: (unhealthy_after_s, gone_after_s), .. }) => {
+            Some(Operation::Register {
+                service,
+                instance,
+                gateway: Some(gateway),
+                unhealthy_after_s,
+                gone_after_s,
+            })
+        }
+        (Owner::Heartbeat(ip, port), Change::Deregister) => Some(Operation::Deregister { service, ip, port }),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::freshness::Origin;
+    use crate::overlay::tests::{register, view};
+
+    #[test]
+    fn expired_registration_waits_for_the_verdict_of_the_registry() {
+        let (mut known, (owner, change), at) = (Known::default(), register(1), Duration::from_secs);
+        known.overlay.record(&view(0, &[]).service, owner, change, (), 0).unwrap();
+        known.overlay.expire(at(30));
+        let mut counts = |stored: Option<bool>, read_at, has_silent_gateways, now| {
+            let mut view = view(0, stored.map_or(&[], |_| &[1]));
+            view.instances
+                .iter_mut()
+                .for_each(|copy| (copy.number, copy.healthy) = (Some(7), stored == Some(true)));
+            known.store(view, Origin::default(), at(read_at));
+            let plan = known.plan(Recovery { since: at(60), has_silent_gateways }, at(now));
+            [plan.reads.len(), plan.submissions.len(), plan.dropped.len()]
+        };
+        assert_eq!(counts(None, 59, false, 61), [1, 0, 0]);
+        assert_eq!(counts(Some(true), 61, false, 84), [0, 0, 0]);
+        assert_eq!(counts(Some(true), 61, false, 85), [0, 1, 0]);
+        assert_eq!(counts(Some(true), 61, true, 85), [0, 0, 0]);
+        assert_eq!(counts(Some(false), 75, false, 85), [0, 0, 0]);
+        assert_eq!(counts(None, 90, false, 90), [0, 0, 1]);
+    }
+}
