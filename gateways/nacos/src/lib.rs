@@ -36,6 +36,8 @@ mod service_info;
 mod service_settings;
 mod setup;
 mod shell;
+#[cfg(test)]
+mod simulation;
 mod system;
 mod systemd;
 mod text_file;
