@@ -1,12 +1,12 @@
-//! Checks the imports of `host/runtime` against the layers in ARCHITECTURE.md.
+//! Checks the imports of `host/runtime` and `gateways/nacos` against the layers in ARCHITECTURE.md.
 
 use crate::architecture::{checkout, read, sources};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the layer of each module, from the table rows `| LAYER | MODULES | ROLE |`.
-fn layers() -> BTreeMap<String, u32> {
+fn layers(title: &str) -> BTreeMap<String, u32> {
     let page = read(&checkout().join("ARCHITECTURE.md"));
-    let section = page.split("\n## ").find(|section| section.starts_with("Layers of the runtime"));
+    let section = page.split("\n## ").find(|section| section.starts_with(title));
     let mut layers = BTreeMap::new();
     for row in section.expect("the page has a section on layers").lines() {
         let mut cells = row.split('|').skip(1).map(str::trim);
@@ -74,12 +74,12 @@ fn re_exports(root: &str) -> BTreeMap<String, &str> {
     origins
 }
 
-#[test]
-fn runtime_modules_use_only_lower_layers() {
-    let directory = checkout().join("host/runtime/src");
+fn assert_modules_use_only_lower_layers(directory: &str, title: &str) {
+    let directory = checkout().join(directory);
     let root = read(&directory.join("lib.rs"));
-    let (layers, origins) = (layers(), re_exports(&root));
-    let (mut modules, mut violations) = (BTreeSet::new(), Vec::new());
+    let (layers, origins) = (layers(title), re_exports(&root));
+    let inline_modules = root.lines().filter_map(|line| line.strip_prefix("pub mod ")?.strip_suffix(" {"));
+    let (mut modules, mut violations) = (BTreeSet::from_iter(inline_modules.map(str::to_owned)), Vec::new());
     for path in sources(&directory) {
         let file = path.strip_prefix(&directory).expect("the file is in the crate").to_string_lossy();
         let segments: Vec<_> = file.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
@@ -100,6 +100,16 @@ fn runtime_modules_use_only_lower_layers() {
     }
     assert!(violations.is_empty(), "see the layers in ARCHITECTURE.md: {violations:#?}");
     assert_eq!(modules, layers.into_keys().collect(), "left: the modules, right: ARCHITECTURE.md");
+}
+
+#[test]
+fn runtime_modules_use_only_lower_layers() {
+    assert_modules_use_only_lower_layers("host/runtime/src", "Layers of the runtime");
+}
+
+#[test]
+fn nacos_gateway_modules_use_only_lower_layers() {
+    assert_modules_use_only_lower_layers("gateways/nacos/src", "Layers of the Nacos gateway");
 }
 
 #[test]
