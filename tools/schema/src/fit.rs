@@ -60,6 +60,11 @@ impl<'a> Fit<'a> {
                 self.check_items(types.iter().zip(items))?
             }
             (Shape::Map(item), Value::Object(entries)) => {
+                let required = ty.constraints.get("required").and_then(Value::as_array);
+                let mut required = required.into_iter().flatten().filter_map(Value::as_str);
+                if let Some(name) = required.find(|name| !entries.contains_key(*name)) {
+                    return within(Err(misfit("is missing")), || field_path(name));
+                }
                 let mut unknown = Vec::new();
                 for (name, value) in entries {
                     if let Some(expected) =
@@ -164,7 +169,11 @@ fn misfit_key(names: &Value, key: &str) -> Option<&'static str> {
         (Some(UNSIGNED_PATTERN), _) => (is_digits(key), "an unsigned integer"),
         (Some(SIGNED_PATTERN), _) => (is_digits(key.strip_prefix('-').unwrap_or(key)), "an integer"),
         (_, Some(listed)) => (listed.iter().any(|listed| listed == key), "in its enum"),
-        _ => return None,
+        _ => {
+            let bound = |keyword: &str, default| names[keyword].as_u64().unwrap_or(default);
+            let lengths = bound("minLength", 0)..=bound("maxLength", u64::MAX);
+            (lengths.contains(&(key.chars().count() as u64)), "of an allowed length")
+        }
     };
     (!fits).then_some(expected)
 }

@@ -9,6 +9,9 @@
 //! | Its old type omits an optional field | `"a"`, absent | Absent, or the declared default |
 //! | In Go, it leaves a field out of a struct | `"a"`, `""` | The zero value |
 //! | In Python, the field has a default, which no description shows | `"a"`, `"b"` | One value in all rows |
+//!
+//! Rows and items that are no records count as fields too. A field whose type or default has changed may have been
+//! converted, so it counts as erased only if it is absent, or if its stored values differ.
 
 use crate::{Description, Field, Shape, Table, Type, fit::field_path};
 use serde_json::Value;
@@ -20,6 +23,8 @@ use std::{
 
 /// The depth to which a row's parts are watched.
 const DEPTH_MAX: usize = 8;
+/// The number of a variant's fields among which its tag is sought.
+const TAG_FIELDS_MAX: usize = 32;
 
 /// The fields of one table.
 pub(super) struct ErasedFields<'a> {
@@ -30,10 +35,15 @@ pub(super) struct ErasedFields<'a> {
 
 pub(super) struct Erased<'a> {
     steps: Vec<Step<'a>>,
-    field: &'a Field,
-    /// The field's type, unless it has changed. A zero could then be a converted value.
+    default: Option<&'a Value>,
+    /// Whether a constant counts as erased, as for a Python field with a default.
+    may_hide_default: bool,
     shape: Option<&'a Shape>,
+    /// Whether its type or its default has changed.
+    may_be_converted: bool,
     migrated: Migrated,
+    /// Whether a migrated row has any value in it.
+    is_present: bool,
     /// The hash of the first stored value, and whether there has been another.
     stored: Option<(u64, bool)>,
     /// The number of rows that had it before the migration.
@@ -60,6 +70,8 @@ enum Step<'a> {
     Field(&'a str),
     /// All items of a list or tuple, or all values of a map.
     Items,
+    /// The value itself, if it is the variant of a union whose tag field has this text.
+    Variant(&'a str, &'a str),
 }
 
 /// The types that a step leads to, of which there can be several in a union, and its field.
@@ -76,26 +88,17 @@ impl<'a> ErasedFields<'a> {
         new: (&'a Description, &'a Table),
         mut parts_left: usize,
     ) -> Self {
-        let mut pending = VecDeque::from([(Vec::new(), vec![&old.1.row], vec![&new.1.row])]);
+        let whole = |table: &'a Table| Part { types: vec![&table.row], field: None };
+        let mut pending = VecDeque::from([(Vec::new(), whole(old.1), whole(new.1))]);
         let mut fields = Vec::new();
-        while let Some((steps, old_types, new_types)) = pending.pop_front().filter(|_| parts_left > 0) {
-            let mut old_parts = parts(old.0, old_types, &mut parts_left);
-            for (step, part) in parts(new.0, new_types, &mut parts_left) {
-                let Some(old_part) = old_parts.remove(&step) else { continue };
-                let steps = [&steps[..], &[step]].concat();
-                let shape = only_shape(&part.types)
-                    .filter(|new| only_shape(&old_part.types).map(discriminant) == Some(discriminant(new)));
-                fields.extend(part.field.map(|field| Erased {
-                    steps: steps.clone(),
-                    field,
-                    shape,
-                    migrated: Migrated::Unknown,
-                    stored: None,
-                    rows: 0,
-                    first_row: String::new(),
-                }));
-                if steps.len() < DEPTH_MAX {
-                    pending.push_back((steps, old_part.types, part.types));
+        while let Some((steps, old_part, part)) = pending.pop_front() {
+            fields.extend(Erased::new(&steps, &old_part, &part));
+            if steps.len() < DEPTH_MAX {
+                let mut old_parts = parts(old.0, old_part.types, &mut parts_left);
+                for (step, part) in parts(new.0, part.types, &mut parts_left) {
+                    pending.extend(
+                        old_parts.remove(&step).map(|old| ([&steps[..], &[step]].concat(), old, part)),
+                    );
                 }
             }
         }
@@ -133,7 +136,11 @@ impl<'a> ErasedFields<'a> {
     pub(super) fn erased(&self, deleted_rows: u64) -> Vec<&Erased<'a>> {
         let mut found: Vec<&Erased<'a>> = Vec::new();
         for erased in self.unseen.iter().filter(|erased| erased.is_proved(deleted_rows)) {
-            if !found.iter().any(|outer| erased.steps.starts_with(&outer.steps)) {
+            let is_within = |outer: &&Erased<'_>| {
+                let mut steps = erased.named_steps();
+                outer.named_steps().all(|step| steps.next() == Some(step))
+            };
+            if !found.iter().any(is_within) {
                 found.push(erased);
             }
         }
@@ -141,9 +148,41 @@ impl<'a> ErasedFields<'a> {
     }
 }
 
-impl Erased<'_> {
+impl<'a> Erased<'a> {
+    /// Returns `None` for a record that is no field, because its own fields are watched.
+    fn new(steps: &[Step<'a>], old: &Part<'a>, new: &Part<'a>) -> Option<Self> {
+        let shape = only_shape(&new.types);
+        if new.field.is_none()
+            && matches!(shape, None | Some(Shape::Record(_) | Shape::Union(_) | Shape::Any))
+        {
+            return None;
+        }
+        let [old_default, default] =
+            [old, new].map(|part| part.field.and_then(|field| field.default.as_ref()));
+        let has_same_type =
+            shape.is_some() && only_shape(&old.types).map(discriminant) == shape.map(discriminant);
+        Some(Self {
+            steps: steps.to_vec(),
+            default,
+            may_hide_default: has_same_type
+                && default.is_none()
+                && new.field.is_some_and(|field| field.optional),
+            shape,
+            may_be_converted: !has_same_type || default != old_default,
+            migrated: Migrated::Unknown,
+            is_present: false,
+            stored: None,
+            rows: 0,
+            first_row: String::new(),
+        })
+    }
+
+    fn named_steps(&self) -> impl Iterator<Item = &Step<'a>> {
+        self.steps.iter().filter(|step| !matches!(step, Step::Variant(..)))
+    }
+
     fn is_unset(&self, value: &Value) -> bool {
-        value.is_null() || Some(value) == self.field.default.as_ref()
+        value.is_null() || Some(value) == self.default
     }
 
     fn is_zero(&self, value: &Value) -> bool {
@@ -151,9 +190,9 @@ impl Erased<'_> {
     }
 
     fn is_kept_in(&mut self, row: &Value, steps_left: &mut usize) -> Option<bool> {
-        let may_hide_default = self.field.optional && self.field.default.is_none() && self.shape.is_some();
         for value in values_at(row, &self.steps, steps_left)? {
-            let (is_zero, is_constant) = (self.is_zero(value), may_hide_default && !value.is_object());
+            let (is_zero, is_constant) = (self.is_zero(value), self.may_hide_default && !value.is_object());
+            self.is_present |= !value.is_null();
             self.migrated = match self.migrated {
                 Migrated::Unknown | Migrated::Blank { .. } if is_zero || self.is_unset(value) => {
                     Migrated::Blank {
@@ -169,25 +208,30 @@ impl Erased<'_> {
     }
 
     fn is_lost_from(&mut self, row: &Value, steps_left: &mut usize) -> Option<bool> {
-        let mut values = values_at(row, &self.steps, steps_left)?;
-        values.retain(|value| !self.is_unset(value));
-        let Migrated::Constant(constant) = self.migrated else {
-            let keeps_zero = self.migrated != Migrated::Blank { has_zero: false };
-            return Some(values.iter().any(|value| !(keeps_zero && self.is_zero(value))));
-        };
         let mut is_lost = false;
-        for value in values.into_iter().map(hash) {
-            let (first, varies) = self.stored.get_or_insert((value, false));
-            *varies |= *first != value;
-            is_lost |= value != constant;
+        for value in values_at(row, &self.steps, steps_left)?.into_iter().filter(|value| !value.is_null()) {
+            let (first, varies) = self.stored.get_or_insert_with(|| (hash(value), false));
+            *varies = *varies || *first != hash(value);
+            is_lost |= !self.is_unset(value)
+                && match self.migrated {
+                    Migrated::Constant(constant) => hash(value) != constant,
+                    Migrated::Blank { has_zero: false } => true,
+                    Migrated::Unknown | Migrated::Blank { .. } => !self.is_zero(value),
+                };
         }
         Some(is_lost)
     }
 
-    /// The values may have gone with the deleted rows. And if all stored rows agree, another value in all migrated ones
-    /// is an ordinary conversion.
+    /// The values may have gone with the deleted rows, or with their variant. And if all stored rows agree, another value
+    /// in all migrated ones can be an ordinary conversion.
     fn is_proved(&self, deleted_rows: u64) -> bool {
-        self.rows > deleted_rows && self.stored.is_none_or(|(_, varies)| varies)
+        let varies = self.stored.is_some_and(|(_, varies)| varies);
+        self.rows > deleted_rows
+            && match self.migrated {
+                Migrated::Unknown => self.named_steps().count() == self.steps.len(),
+                Migrated::Blank { .. } => varies || !(self.may_be_converted && self.is_present),
+                Migrated::Constant(_) => varies,
+            }
     }
 
     /// Returns a path such as `.lines[].note`.
@@ -195,6 +239,7 @@ impl Erased<'_> {
         let text = |step: &Step<'_>| match step {
             Step::Field(name) => field_path(name),
             Step::Items => "[]".to_owned(),
+            Step::Variant(..) => String::new(),
         };
         self.steps.iter().map(text).collect()
     }
@@ -218,8 +263,12 @@ fn parts<'a>(
         match &ty.shape {
             Shape::Nullable(inner) => types.push(inner),
             Shape::Union(members) => {
-                types.extend(members.iter().take(room));
-                *parts_left = room.saturating_sub(members.len());
+                // A field is watched in each variant, and in all together, in case the tags change.
+                for member in members.iter().take(room) {
+                    variant(description, member).into_iter().for_each(|step| add(step, member, None));
+                    types.push(member);
+                }
+                *parts_left = parts_left.saturating_sub(members.len());
             }
             Shape::List(item) | Shape::Map(item) => add(Step::Items, &**item, None),
             Shape::Tuple(items) => items.iter().take(room).for_each(|item| add(Step::Items, item, None)),
@@ -232,6 +281,16 @@ fn parts<'a>(
         }
     }
     parts
+}
+
+fn variant<'a>(description: &'a Description, member: &Type) -> Option<Step<'a>> {
+    let Shape::Record(id) = member.shape else { return None };
+    description[id].fields.iter().take(TAG_FIELDS_MAX).find_map(|field| match field.ty.shape {
+        Shape::Enum(id) if description[id].values.len() == 1 => {
+            Some(Step::Variant(&field.name, description[id].values.first()?))
+        }
+        _ => None,
+    })
 }
 
 fn hash(value: &Value) -> u64 {
@@ -268,6 +327,7 @@ fn values_at<'v>(row: &'v Value, steps: &[Step<'_>], steps_left: &mut usize) -> 
         for value in values {
             match (step, value) {
                 (Step::Field(name), Value::Object(_)) => parts.push(&value[name]),
+                (Step::Variant(tag, text), _) if value[tag] == *text => parts.push(value),
                 (Step::Items, Value::Array(items)) => parts.extend(items),
                 (Step::Items, Value::Object(entries)) => parts.extend(entries.values()),
                 _ => {}

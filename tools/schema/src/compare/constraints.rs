@@ -26,15 +26,13 @@ pub(super) fn implies(given: &Constraints, keyword: &str, required: &Value) -> b
             given.get(keyword).is_some_and(|names| names["pattern"] == UNSIGNED_PATTERN)
                 && *required == serde_json::json!({"pattern": SIGNED_PATTERN})
         }
-        "enum" => {
+        "enum" | "required" => {
             let set = |values: &Value| {
                 Some(values.as_array()?.iter().map(Value::to_string).collect::<BTreeSet<_>>())
             };
-            given
-                .get(keyword)
-                .and_then(set)
-                .zip(set(required))
-                .is_some_and(|(given, required)| given.is_subset(&required))
+            given.get(keyword).and_then(set).zip(set(required)).is_some_and(|(given, required)| {
+                if keyword == "enum" { given.is_subset(&required) } else { given.is_superset(&required) }
+            })
         }
         _ => false,
     }

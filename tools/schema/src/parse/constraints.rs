@@ -22,13 +22,14 @@ pub(super) fn add(ty: &mut Type, schema: &Value) {
         // Ignore `pattern`: it only restates the format, and each schema library writes it differently.
         Shape::Int64 | Shape::Uint64 | Shape::Decimal => &["minimum", "maximum"],
         Shape::List(_) => &["minItems", "maxItems", "uniqueItems"],
-        Shape::Map(_) => &["minProperties", "maxProperties", "propertyNames"],
+        Shape::Map(_) => &["minProperties", "maxProperties", "propertyNames", "required"],
         _ => &[],
     };
     for &keyword in keywords {
         let has_no_effect = |value: &Value| match keyword {
             "minLength" | "minItems" | "minProperties" => *value == 0,
             "uniqueItems" => *value == false,
+            "required" => *value == json!([]),
             "propertyNames" => *value == json!({"type": "string"}),
             _ => false,
         };

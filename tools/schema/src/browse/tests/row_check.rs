@@ -239,6 +239,18 @@ fn each_kind_of_value_is_checked() {
             r#"{"b":1}"#,
             "not in its enum",
         ),
+        (
+            json!({"type": "object", "propertyNames": {"maxLength": 1}}),
+            r#"{"a":1}"#,
+            r#"{"ab":1}"#,
+            "allowed length",
+        ),
+        (
+            json!({"type": "object", "additionalProperties": integer, "required": ["a"]}),
+            r#"{"a":1}"#,
+            r#"{"b":1}"#,
+            "row.a is missing",
+        ),
         (integer.clone(), "-9007199254740991", "9007199254740992", "within ±2^53"),
         (json!({"type": "integer", "multipleOf": 5}), "10", "7", "its multipleOf is 5"),
         (json!({"type": "number", "multipleOf": 0.1}), "0.3", "0.35", "its multipleOf is 0.1"),
@@ -316,14 +328,33 @@ fn field_that_a_migration_resets_in_all_rows_is_reported() {
             .for_each(|(key, f)| put(&mut group, "", "t", key, &format!(r#"{{"f":{f}}}"#)));
         group
     };
-    let flag = json!({"type": "boolean", "default": true});
+    let (flag, number) = (json!({"type": "boolean", "default": true}), json!({"type": "integer"}));
+    let numbers = json!({"type": "array", "items": number});
+    let with_default = |default: &str| json!({"type": "string", "default": default});
+    let variant =
+        |kind: &str| json!({"type": "object", "properties": {"kind": {"const": kind}, "holder": text}});
+    let means = json!({"anyOf": [variant("card"), variant("bank")]});
+    let (card, bank) = (r#"{"kind":"card","holder":"a"}"#, r#"{"kind":"bank","holder":"b"}"#);
     let (x, y, empty, zero_time) = (r#""x""#, r#""y""#, r#""""#, r#""0001-01-01T00:00:00.000Z""#);
     for ([old, new], required, stored, migrated, expected) in [
         ([&text, &text], &["f"][..], [empty, x], [empty, empty], r#"row.f of "b" x1"#),
         ([&time, &time], &["f"], [r#""2026-01-01T00:00:00.000Z""#; 2], [zero_time; 2], r#"row.f of "a" x2"#),
         ([&text, &text], &[], [x, y], [x, x], r#"row.f of "b" x1"#),
         ([&flag, &flag], &[], ["true", "false"], ["true"; 2], r#"row.f of "b" x1"#),
+        ([&text, &number], &["f"], [x, y], ["0"; 2], r#"row.f of "a" x2"#),
+        ([&numbers, &numbers], &["f"], ["[0]", "[1]"], ["[0]"; 2], r#"row.f[] of "b" x1"#),
+        ([&with_default("y"), &with_default("y")], &[], [x, x], [y, y], r#"row.f of "a" x2"#),
+        ([&means, &means], &["f"], [card, bank], [r#"{"kind":"card"}"#, bank], r#"row.f.holder of "a" x1"#),
+        (
+            [&means, &means],
+            &["f"],
+            [card, bank],
+            [r#"{"kind":"card"}"#, r#"{"kind":"bank"}"#],
+            r#"row.f.holder of "a" x2"#,
+        ),
         // These are conversions.
+        ([&with_default("x"), &with_default("y")], &[], [x, x], [y, y], ""),
+        ([&means, &means], &["f"], [card, bank], [bank, bank], ""),
         ([&text, &text], &[], [x, "null"], [y, y], ""),
         ([&text, &json!({"type": "boolean"})], &["f"], [x, x], ["false"; 2], ""),
         ([&text, &text], &[], [x, x], [y, y], ""),
@@ -336,6 +367,16 @@ fn field_that_a_migration_resets_in_all_rows_is_reported() {
             "{stored:?} {migrated:?}"
         );
     }
+}
+
+#[test]
+fn row_that_is_no_record_can_be_erased() {
+    let old = description(&json!({"t": table(&json!({"type": "integer"}))}));
+    let (mut stored, mut migrated) = (Group::default(), Group::default());
+    put(&mut stored, "", "t", "a", "5");
+    put(&mut migrated, "", "t", "a", "0");
+    let new = Description { state_version: 1, ..old.clone() };
+    assert_eq!(losses((&old, &stored), (&new, &migrated)), r#"row of "a" x1"#);
 }
 
 #[test]
