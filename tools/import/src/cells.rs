@@ -141,6 +141,9 @@ impl<'a> Cells<'a> {
 
     fn civil_time(&self, text: &str) -> Result<(DateTime, Option<Offset>), String> {
         let format = self.options.time_format.as_ref();
+        if format.is_some_and(|format| format.contains("%H:%m")) {
+            return Err("but --time-format has the month %m in place of the minute %M".to_owned());
+        }
         if let Some(parsed) = format.and_then(|format| strtime::parse(format, text).ok()) {
             if parsed.year().is_some_and(|year| year < 1000) {
                 return Err(NO_CENTURY.to_owned());

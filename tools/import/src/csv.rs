@@ -26,7 +26,8 @@ pub(crate) fn read(
     cells.is_comma_separated = separator == b',';
     // Some programs put a space after each separator.
     let is_padded = header.len() > 1 && header[1..].iter().all(|name| name.starts_with(' '));
-    let names: Vec<_> = header.iter().map(|name| name.trim()).collect();
+    let written: Vec<_> = header.iter().map(|name| name.trim()).collect();
+    let names = with_unnamed(&written, options);
     let columns = check_header(&names, &cells, options).map_err(|problem| {
         let cause = format!(
             "the header in line {header_line} does not fit the table: {} {}",
@@ -74,8 +75,14 @@ pub(crate) fn read(
             );
             return Err(InputError::new(cause, "check --key-column, or remove the lines above the header"));
         }
-        if line <= header_line || filled == 0 || repeats_header(&record, &names[..named], &keys, line)? {
+        if line <= header_line || filled == 0 || repeats_header(&record, &written[..named], &keys, line)? {
             continue;
+        }
+        if let Some(index) =
+            (0..named.min(record.len())).find(|at| names[*at].is_empty() && !is_blank(record[*at]))
+        {
+            let cause = format!("{} has no name in the header, but a value in line {line}", name(index));
+            return Err(InputError::new(cause, format!("pass '{}' to --skip or --key-column", name(index))));
         }
         let stray = || {
             Problem::new(
@@ -128,6 +135,19 @@ fn repeats_header(record: &[&[u8]], header: &[&str], keys: &[&str], line: u64) -
     Err(InputError::new(cause, "import each of the concatenated files on its own"))
 }
 
+/// Names an unnamed column `column N` if an option does. pandas and R write their row labels in such a column.
+fn with_unnamed<'a>(header: &[&'a str], options: &'a Options) -> Vec<&'a str> {
+    let mut names = header.to_vec();
+    for name in options.skipped.iter().chain(&options.key_columns).chain(&options.routing_column) {
+        let index =
+            name.strip_prefix("column ").and_then(|number| number.parse::<usize>().ok()?.checked_sub(1));
+        if let Some(unnamed) = index.and_then(|index| names.get_mut(index)).filter(|name| name.is_empty()) {
+            *unnamed = name;
+        }
+    }
+    names
+}
+
 fn check_header(names: &[&str], cells: &Cells<'_>, options: &Options) -> Result<Columns, Problem> {
     for name in options.skipped.iter().chain(&options.routing_column) {
         columns::find(names, name)?
@@ -154,6 +174,7 @@ fn find_header(sample: &[u8], options: &Options) -> Result<Header, InputError> {
             let names: Vec<_> =
                 record.iter().map(|cell| String::from_utf8_lossy(cell).into_owned()).collect();
             let trimmed: Vec<_> = names.iter().map(|name| name.trim()).collect();
+            let trimmed = with_unnamed(&trimmed, options);
             if wanted.iter().all(|name| !matches!(columns::find(&trimmed, name), Ok(None))) {
                 let quotes_all =
                     (0..names.len()).all(|index| names[index].is_empty() || quoted.contains(&index));

@@ -59,6 +59,16 @@ function decode(field: string, convert: (json: unknown) => unknown, json: unknow
   }
 }
 
+/** Compares JSON texts, except for the order of their maps' keys. */
+function isSame(first: string, second: string): boolean {
+  const sort = (_: string, value: unknown): unknown =>
+    typeof value === "object" && value !== null && !Array.isArray(value)
+      ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
+      : value;
+  const sorted = (json: string): string => JSON.stringify(JSON.parse(json, sort));
+  return first === second || (first.length === second.length && sorted(first) === sorted(second));
+}
+
 function storeRow(
   table: PluginTable,
   writer: TableWriter<unknown, unknown>,
@@ -72,7 +82,7 @@ function storeRow(
   try {
     const old = writer.get(key);
     if (old === undefined) verdict = "added";
-    else if (table.row.write(old) === table.row.write(row)) return "unchanged";
+    else if (isSame(table.row.write(old), table.row.write(row))) return "unchanged";
   } catch {
     // The stored row no longer fits its schema, and so differs.
   }

@@ -66,6 +66,8 @@ def _store_row(table: Table[Any, Any], ctx: Context, key_json: object, row_json:
 def _is_same(table: Table[Any, Any], stored: bytes, row: object) -> bool:
     """Decodes the stored row, because an earlier version may have written it."""
     try:
-        return table._row.dump(table._row.read(stored), "row") == table._row.dump(row, "row")
+        old, new = table._row.dump(table._row.read(stored), "row"), table._row.dump(row, "row")
+        # The order of a map's keys makes no difference. The lengths tell `true` from `1`, which Python does not.
+        return old == new or (len(old) == len(new) and _json.parse(old) == _json.parse(new))
     except Mismatch:
         return False

@@ -153,6 +153,7 @@ fn times_need_their_zone_and_order() {
         (&berlin, "0000-00-00 00:00:00", "is no time"),
         (&berlin, "46204", "pass --time-format"),
         (&format("%d/%m/%Y"), "01/02/2026", "2026-01-31T23:00:00.000Z"),
+        (&format("%Y-%m-%d %H:%m"), "2026-03-01 10:07", "the minute %M"),
         (&format("%d/%m/%Y"), "01/02/26", "no century"),
         (&format("%m/%d/%Y"), "13/02/2026", "does not match"),
     ] {
@@ -272,4 +273,14 @@ fn offset_may_follow_a_space() {
     let file = "id,city,customerName,total,paid,at\n1,a,b,1,t,2026-03-04 13:05:00 +02:00";
     let rows = rows(&flat(), file);
     assert!(rows[0].contains("2026-03-04T11:05:00"), "{rows:?}");
+}
+
+#[test]
+fn unnamed_column_is_named_by_its_position() {
+    let clean = rows(&flat(), "id,city,customerName,total,paid\n7,bonn,a,1,t\n");
+    let file = ",id,city,customerName,total,paid\n0,7,bonn,a,1,t\n";
+    assert_refused(&flat(), file, "column 1 has no name");
+    assert_eq!(rows(&Options { skipped: vec!["column 1".into()], ..flat() }, file), clean);
+    let keyed = Options { key_columns: vec!["column 1".into()], ..flat() };
+    assert_eq!(rows(&keyed, ",city,customerName,total,paid\n7,bonn,a,1,t\n"), clean);
 }
