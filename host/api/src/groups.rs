@@ -73,7 +73,7 @@ service!(
                 let mut groups = self.node.groups.list_all(tenant, deadline).await?;
                 if auth.is_namespace_token() {
                     let state = self.node.tenants.local_state();
-                    groups.retain(|group| state.is_nacos_group(&group.name));
+                    groups.retain(|group| state.declarations(&group.name).enforces_namespaces);
                 }
                 groups.retain(|group| request.include_detached || group.phase == Phase::Active);
                 groups.retain(|group| {

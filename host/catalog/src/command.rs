@@ -9,9 +9,9 @@ use prost::Message;
 use quorate_proto::catalog::v1;
 use quorate_replica::ports::{ActivationRecord, GroupLimits, Outcome};
 use quorate_types::{
-    CheckpointMode, ClusterId, DirectoryId, ExecutionVersion, GroupId, GroupName, GroupPlacement,
-    GroupSettings, Level, MachineKind, Member, MemberRole, NodeId, PlacementMode, PluginDigest,
-    PluginReference, ReplicaId, SecurityState, SettingsEdit, TenantName, TokenId,
+    CheckpointMode, ClusterId, Declarations, DirectoryId, ExecutionVersion, GroupId, GroupName,
+    GroupPlacement, GroupSettings, Level, MachineKind, Member, MemberRole, NodeId, PlacementMode,
+    PluginDigest, PluginReference, ReplicaId, SecurityState, SettingsEdit, TenantName, TokenId,
 };
 use std::sync::Arc;
 
@@ -183,6 +183,7 @@ impl Change {
         match self {
             Self::RaiseLevel { level, .. } => *level,
             Self::RemoveNode { .. } => Level::CLUSTER_ID,
+            Self::PublishPlugin(plugin) if plugin.declarations.is_some() => Level::RELEASE_0_5,
             Self::ReconfigureGroup { edit, .. } => edit.level(),
             Self::Lifecycle(LifecycleChange::BeginImport(import)) => import.group.level().max(Level::BACKUPS),
             Self::Lifecycle(LifecycleChange::RecordBackup(_)) => Level::RANGES,
@@ -280,6 +281,8 @@ pub struct PluginToPublish {
     pub has_lifecycle: bool,
     /// Whether the plugin exports `timers`.
     pub has_timers: bool,
+    /// Requires [`Level::RELEASE_0_5`].
+    pub declarations: Option<Declarations>,
     /// The version of `quorate:machine` that the plugin was built against.
     pub contract_version: String,
     /// The nodes that have stored the plugin's file.

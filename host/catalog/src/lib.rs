@@ -7,6 +7,7 @@
 
 mod access;
 mod command;
+mod declarations;
 mod error;
 mod lifecycle;
 pub mod limits;

@@ -3,9 +3,9 @@
 use crate::{Drain, DrivenMove, ImportOrigin, Phase, RangeOrigin, Requester};
 use quorate_replica::ports::{GroupInfo, GroupLimits};
 use quorate_types::{
-    CheckpointMode, CodeId, DirectoryId, ExecutionVersion, GroupId, GroupName, GroupPlacement, GroupSettings,
-    Labels, MachineKind, Member, MemberRole, NodeId, PluginDigest, PluginReference, Position, RangeState,
-    ReplicaId, SettingsEdit,
+    CheckpointMode, CodeId, Declarations, DirectoryId, ExecutionVersion, GroupId, GroupName, GroupPlacement,
+    GroupSettings, Labels, MachineKind, Member, MemberRole, NodeId, PluginDigest, PluginReference, Position,
+    RangeState, ReplicaId, SettingsEdit,
 };
 use std::{cmp::Ordering, sync::Arc};
 
@@ -64,6 +64,8 @@ pub struct PublishedPlugin {
     pub has_lifecycle: bool,
     /// Whether the plugin exports `timers`.
     pub has_timers: bool,
+    /// `None` if they were not recorded. Use [`CatalogState::declarations`](crate::CatalogState::declarations).
+    pub declarations: Option<Declarations>,
     /// The version of `quorate:machine` that the plugin was built against.
     pub contract_version: String,
     /// The nodes that had stored the plugin's file at publication, sorted by ID.

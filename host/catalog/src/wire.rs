@@ -13,8 +13,8 @@ mod upgrades;
 use crate::{CatalogCommand, CatalogError, CatalogReply, Change, NodeStatus, PluginToPublish};
 use quorate_proto::catalog::v1;
 use quorate_types::{
-    CheckpointMode, ClusterId, DirectoryId, ExecutionVersion, GroupId, Level, MachineKind, NodeId,
-    PlacementMode, PluginDigest, ReplicaId, TokenId,
+    CheckpointMode, ClusterId, Declarations, DirectoryId, ExecutionVersion, GroupId, Level, MachineKind,
+    NodeId, PlacementMode, PluginDigest, ReplicaId, TokenId,
 };
 use std::{fmt::Display, str::FromStr};
 
@@ -82,6 +82,14 @@ fn wire_kind(kind: MachineKind) -> i32 {
         MachineKind::Memory => v1::MachineKind::Memory.into(),
         MachineKind::Store => v1::MachineKind::Store.into(),
     }
+}
+
+fn declarations(v1::Declarations { enforces_namespaces, holds_leases }: v1::Declarations) -> Declarations {
+    Declarations { enforces_namespaces, holds_leases }
+}
+
+fn wire_declarations(Declarations { enforces_namespaces, holds_leases }: Declarations) -> v1::Declarations {
+    v1::Declarations { enforces_namespaces, holds_leases }
 }
 
 fn checkpoints(mode: v1::CheckpointMode) -> CheckpointMode {
@@ -167,6 +175,7 @@ impl From<&Change> for v1::command::Change {
                 kind: wire_kind(plugin.kind),
                 has_lifecycle: plugin.has_lifecycle,
                 has_timers: plugin.has_timers,
+                declarations: plugin.declarations.map(wire_declarations),
                 contract_version: plugin.contract_version.clone(),
                 held_by: wire_nodes(&plugin.stored_on),
             }),
@@ -260,6 +269,7 @@ impl TryFrom<v1::command::Change> for Change {
                 kind: kind(publish.kind())?,
                 has_lifecycle: publish.has_lifecycle,
                 has_timers: publish.has_timers,
+                declarations: publish.declarations.map(declarations),
                 contract_version: publish.contract_version,
                 stored_on: nodes(publish.held_by),
             }),

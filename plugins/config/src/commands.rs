@@ -29,7 +29,7 @@ impl Configs<'_> {
             Command::ReportListeners(report) => self.report_listeners(report)?,
             Command::ReportPushes { gateway, pushes } => self.report_pushes(&gateway, pushes)?,
             Command::SetLimits { namespace, limits, only } => {
-                self.set_limits(&namespace, limits, only.as_deref())?
+                self.set_limits(&namespace, limits, only.as_deref())?;
             }
             Command::LimitHistory { namespace, bytes_max } => self.limit_history(&namespace, bytes_max)?,
             Command::DescribeNamespace { namespace, new } => self.describe_namespace(namespace, new)?,

@@ -29,7 +29,7 @@ impl Configs<'_> {
     pub(crate) fn limit_history(&mut self, namespace: &str, bytes_max: Option<u64>) -> Result<(), Refused> {
         check_namespace(namespace).map_err(|message| Refusal::Invalid.with_message(message))?;
         self.update_usage(namespace, |usage| {
-            usage.bytes_max = bytes_max.unwrap_or(HistoryUsage::default().bytes_max)
+            usage.bytes_max = bytes_max.unwrap_or(HistoryUsage::default().bytes_max);
         });
         self.evict(namespace);
         Ok(())

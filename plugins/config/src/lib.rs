@@ -80,3 +80,10 @@ impl StoreTimers for Config {
 }
 
 quorate_guest::export_store_machine!(Config, timers, user);
+
+// Declarations for the host. The linker would drop an empty section.
+#[cfg(target_arch = "wasm32")]
+#[expect(unsafe_code, reason = "a custom section of WebAssembly is never executed or mapped")]
+#[unsafe(link_section = "quorate:namespaces")]
+#[used]
+static NAMESPACES: [u8; 1] = [1];

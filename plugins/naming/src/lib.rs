@@ -88,3 +88,15 @@ impl StoreTimers for Naming {
 }
 
 quorate_guest::export_store_machine!(Naming, timers, user);
+
+// Declarations for the host. The linker would drop an empty section.
+#[cfg(target_arch = "wasm32")]
+#[expect(unsafe_code, reason = "a custom section of WebAssembly is never executed or mapped")]
+#[unsafe(link_section = "quorate:namespaces")]
+#[used]
+static NAMESPACES: [u8; 1] = [1];
+#[cfg(target_arch = "wasm32")]
+#[expect(unsafe_code, reason = "a custom section of WebAssembly is never executed or mapped")]
+#[unsafe(link_section = "quorate:leases")]
+#[used]
+static LEASES: [u8; 1] = [1];

@@ -297,7 +297,7 @@ async fn raw_http_routes_admit_exactly_the_permitted_roles() {
     cluster.require_tokens().await;
     for (_, request_line, action) in MAPPED_ROUTES {
         for (caller, token, refused) in tokens.expected_denials(action) {
-            // The requests name no Nacos group.
+            // The requests name no group that enforces namespaces.
             let refused = if token == tokens.namespaces { Some(reason::PERMISSION_DENIED) } else { refused };
             assert_eq!(
                 cluster.denied_over_http(request_line, token).await.as_deref(),

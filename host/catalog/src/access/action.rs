@@ -320,7 +320,7 @@ impl Action {
         matches!(self, Self::ServeEndpoint | Self::Watch | Self::Acknowledge)
     }
 
-    /// Whether a token that is limited to namespaces may perform this action, on the Nacos groups.
+    /// Whether a token that is limited to namespaces may perform this action, on the groups that enforce them.
     #[must_use]
     pub fn allows_namespaces_role(self) -> bool {
         self.allows_users() || matches!(self, Self::ListGroups | Self::DescribeGroup)

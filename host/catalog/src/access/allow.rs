@@ -172,7 +172,9 @@ pub enum Denied {
     #[error("a token that is limited to namespaces cannot use sessions or batches")]
     SessionsClosedToNamespaceTokens,
     /// A namespace token addressed some other group. This does not reveal whether it exists.
-    #[error("a token that is limited to namespaces can access only the existing groups of the Nacos gateway")]
+    #[error(
+        "a token that is limited to namespaces can access only existing groups that enforce them, such as those of the Nacos gateway"
+    )]
     GroupClosedToNamespaceTokens,
 }
 
@@ -326,7 +328,7 @@ impl CatalogState {
                 if let Some(grant) = self.grant(caller, context)? {
                     check_grant(grant, action, scope)?;
                     if grant.namespaces().is_some() {
-                        self.check_nacos_scope(scope)?;
+                        self.check_namespaces_scope(scope)?;
                     }
                 }
             }

@@ -1,11 +1,11 @@
-//! Tokens that are limited to Nacos namespaces.
+//! Tokens that are limited to namespaces, such as those of Nacos.
 //!
 //! Nodes never parse a command, so the plugins enforce the grants. Such a token reaches them as an end user with the
 //! grants as claims, which keeps it away from plugin versions that do not check their callers.
 
 use super::{Action, Denied, ResourceScope, User};
 use crate::CatalogState;
-use quorate_types::{Caller, GroupName, TenantName, TokenId};
+use quorate_types::{Caller, TenantName, TokenId};
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 const NAMESPACE_CHARACTERS_MAX: usize = 128;
@@ -135,25 +135,10 @@ impl CatalogState {
         })
     }
 
-    /// Whether the group has the name and the plugin that a Nacos gateway gives it: `TENANT/KIND` or
-    /// `TENANT/KIND-I-of-N`, running `TENANT/KIND`, where the kind is `naming` or `config`.
-    #[must_use]
-    pub fn is_nacos_group(&self, name: &GroupName) -> bool {
-        let is_number = |text: &str| text.parse::<u32>().is_ok();
-        let kind = match name.name().split('-').collect::<Vec<_>>()[..] {
-            [kind] => kind,
-            [kind, index, "of", count] if is_number(index) && is_number(count) => kind,
-            _ => return false,
-        };
-        let plugin = self.group_named(name).map(|group| &group.plugin.name);
-        matches!(kind, "naming" | "config")
-            && plugin.is_some_and(|plugin| plugin.tenant() == name.tenant() && plugin.name() == kind)
-    }
-
     /// Keeps a namespace token away from the tenant's other applications, which may admit any end user.
-    pub(super) fn check_nacos_scope(&self, scope: ResourceScope<'_>) -> Result<(), Denied> {
+    pub(super) fn check_namespaces_scope(&self, scope: ResourceScope<'_>) -> Result<(), Denied> {
         match scope {
-            ResourceScope::Group(name) if !self.is_nacos_group(name) => {
+            ResourceScope::Group(name) if !self.declarations(name).enforces_namespaces => {
                 Err(Denied::GroupClosedToNamespaceTokens)
             }
             _ => Ok(()),

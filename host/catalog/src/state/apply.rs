@@ -230,6 +230,7 @@ impl CatalogState {
             kind: plugin.kind,
             has_lifecycle: plugin.has_lifecycle,
             has_timers: plugin.has_timers,
+            declarations: plugin.declarations,
             contract_version: plugin.contract_version.clone(),
             stored_on: held_by,
             published_ms: time_ms,

@@ -3,17 +3,18 @@
 use super::{
     changes::expect_refused,
     fixtures::{
-        apply_all, create_group, delete_group, publish, remove_node, remove_plugin, sample_catalog, try_apply,
+        apply_all, create_group, delete_group, publish, raise_level, remove_node, remove_plugin,
+        sample_catalog, to_publish, try_apply,
     },
 };
 use crate::{
     AccessChange, Action, AnyResource, AuthContext, Caller, CatalogCommand, CatalogError, CatalogReply,
-    CatalogState, Change, Denied, Grant, InvalidGrants, NamespaceGrants, NewToken, Principal, Quotas,
-    Requester, Requirement, TenantRole, limits::TENANT_TOKENS_MAX,
+    CatalogState, Change, Denied, Grant, InvalidGrants, NamespaceGrants, NewToken, PluginToPublish,
+    Principal, Quotas, Requester, Requirement, TenantRole, limits::TENANT_TOKENS_MAX,
 };
 use quorate_types::{
-    GroupName, Level, NodeId, PerNodeResources, Position, Rates, Secret, SecurityState, SecurityStep,
-    TenantName, TokenId,
+    Declarations, GroupName, Level, NodeId, PerNodeResources, Position, Rates, Secret, SecurityState,
+    SecurityStep, TenantName, TokenId,
 };
 
 fn tenant(name: &str) -> TenantName {
@@ -522,7 +523,7 @@ fn access_state_round_trips_and_is_omitted_when_empty() {
 }
 
 #[test]
-fn namespace_token_reaches_only_the_nacos_groups_of_its_tenant() {
+fn namespace_token_reaches_the_same_groups_as_in_release_0_4() {
     let mut state = sample_catalog();
     apply_all(
         &mut state,
@@ -551,6 +552,36 @@ fn namespace_token_reaches_only_the_nacos_groups_of_its_tenant() {
     let identity = state.identity(&writer).unwrap().unwrap();
     assert_eq!((identity.name(), identity.role()), ("token:ada", "user"));
     assert_eq!(identity.claims(), Some(r#"{"namespaces":{"dev":"write","生产":"read"}}"#));
+}
+
+#[test]
+fn namespace_token_reaches_only_a_new_plugin_that_declares_it() {
+    let mut state = sample_catalog();
+    let declaring = |reference, enforces_namespaces| PluginToPublish {
+        declarations: Some(Declarations { enforces_namespaces, holds_leases: false }),
+        ..to_publish(reference, reference.as_bytes())
+    };
+    let digest = "8469cf1f5f12769c051b53af5bc9533b9af6e22f4a7459d815e133ae43620553".parse().unwrap();
+    let released = PluginToPublish { digest, ..declaring("acme/naming@3", false) };
+    let plugins = [declaring("acme/flags@1", true), declaring("acme/config@1", false), released];
+    assert_eq!(Change::PublishPlugin(plugins[0].clone()).level(), Level::RELEASE_0_5);
+    apply_all(
+        &mut state,
+        [raise_level(&[1, 2, 3, 4]), create_tenant("acme"), create_token(namespace_grant(true))],
+    );
+    apply_all(&mut state, plugins.map(Change::PublishPlugin));
+    for (name, plugin, is_reachable) in [
+        ("acme/flags-1-of-2", "acme/flags@1", true),
+        ("acme/flags2", "acme/flags@1", false),
+        ("acme/config", "acme/config@1", false),
+        ("acme/naming", "acme/naming@3", true),
+    ] {
+        apply_all(&mut state, [create_group(name, plugin, &[1])]);
+        let token = caller(Principal::Token(TokenId(1)));
+        let allowed = state.allow(&token, Action::Query, group(name), &AuthContext::default());
+        assert_eq!(allowed.is_ok(), is_reachable, "{name}");
+    }
+    assert_eq!(CatalogState::decode(&state.encode()), Ok(state));
 }
 
 #[test]

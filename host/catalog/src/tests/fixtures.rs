@@ -41,6 +41,7 @@ pub(super) fn to_publish(reference: &str, bytes: &[u8]) -> PluginToPublish {
         kind: MachineKind::Store,
         has_lifecycle: true,
         has_timers: true,
+        declarations: None,
         contract_version: "0.1.0".into(),
         stored_on: node_ids(&[2, 1]),
     }

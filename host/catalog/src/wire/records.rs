@@ -1,8 +1,9 @@
 //! Protobuf conversions for the records of nodes, plugins, groups, tombstones and the audit log.
 
 use super::{
-    checkpoints, digest, digest_bytes, execution, kind, lifecycle, malformed, members, nodes, optional,
-    parse, placement, status, wire_checkpoints, wire_kind, wire_nodes, wire_status,
+    checkpoints, declarations, digest, digest_bytes, execution, kind, lifecycle, malformed, members, nodes,
+    optional, parse, placement, status, wire_checkpoints, wire_declarations, wire_kind, wire_nodes,
+    wire_status,
 };
 use crate::{AuditRecord, CatalogError, CatalogMembers, Drain, Group, Node, PublishedPlugin, Tombstone};
 use quorate_proto::catalog::v1;
@@ -51,6 +52,7 @@ impl From<&PublishedPlugin> for v1::Plugin {
             kind: wire_kind(plugin.kind),
             has_lifecycle: plugin.has_lifecycle,
             has_timers: plugin.has_timers,
+            declarations: plugin.declarations.map(wire_declarations),
             contract_version: plugin.contract_version.clone(),
             held_by: wire_nodes(&plugin.stored_on),
             published_ms: plugin.published_ms,
@@ -70,6 +72,7 @@ impl TryFrom<v1::Plugin> for PublishedPlugin {
             kind,
             has_lifecycle: plugin.has_lifecycle,
             has_timers: plugin.has_timers,
+            declarations: plugin.declarations.map(declarations),
             contract_version: plugin.contract_version,
             stored_on: nodes(plugin.held_by),
             published_ms: plugin.published_ms,

@@ -23,7 +23,7 @@ pub use limits::PluginLimits;
 
 use crate::{CONTRACT_VERSION, PluginRefusal, imports::wasi, text::sanitize};
 use contract::{EXPORTS, IMPORTS, Interface, PACKAGE};
-use quorate_types::{ExecutionVersion, MachineKind, PluginDigest};
+use quorate_types::{Declarations, ExecutionVersion, MachineKind, PluginDigest};
 use structure::Structure;
 use wasmparser::component_types::{ComponentAnyTypeId, ComponentEntityType, ComponentInstanceTypeId};
 
@@ -46,6 +46,7 @@ pub struct CheckedPlugin {
     pub has_answers: bool,
     /// Whether the plugin has the custom section `quorate:upgrade-timer`.
     pub requests_upgrade_timer: bool,
+    pub declarations: Declarations,
     /// Whether the plugin exports `upgrade`, which migrates state that another version of the plugin wrote.
     pub has_upgrade: bool,
     /// Whether the plugin imports `caller`.
@@ -93,6 +94,7 @@ pub(crate) fn check(bytes: &[u8], limits: &PluginLimits) -> Result<CheckedPlugin
         has_timers: plugin.exports.contains(&TIMERS.full_name()),
         has_answers: plugin.exports.contains(&ANSWERS.full_name()),
         requests_upgrade_timer: custom_sections::requests_upgrade_timer(bytes),
+        declarations: custom_sections::declarations(bytes),
         has_upgrade: plugin.exports.contains(&UPGRADE.full_name()),
         imports_caller: plugin.imports.contains(&CALLER.full_name()),
         imports_user: plugin.imports.contains(&USER.full_name()),

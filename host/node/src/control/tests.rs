@@ -27,6 +27,7 @@ fn plugin(version: u32) -> PluginToPublish {
         kind: MachineKind::Store,
         has_lifecycle: true,
         has_timers: true,
+        declarations: None,
         contract_version: "0.1.0".into(),
         stored_on: vec![NodeId(1)],
     }

@@ -1,6 +1,6 @@
 //! Finds the conditions of tenants and groups, for both the list of problems and the timeline.
 
-use super::{Condition, Observations, nacos::missing_gateways, quota_conditions};
+use super::{Condition, Observations, leases::missing_gateways, quota_conditions};
 use quorate_catalog::{CatalogState, Group, ShardedGroup};
 use quorate_types::{GroupId, GroupLimits, GroupName, NodeId, TenantShares};
 use std::{cmp::Reverse, collections::BTreeMap};

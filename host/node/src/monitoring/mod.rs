@@ -5,8 +5,8 @@ mod failed_messages;
 mod findings;
 mod group_problems;
 mod health;
+mod leases;
 mod limits;
-mod nacos;
 mod outbox;
 mod problems;
 #[cfg(test)]

@@ -58,8 +58,8 @@ pub enum Condition<'a> {
     MessagesFailed(&'a GroupName, &'a FailedMessages),
     /// An upgrade or rollback of this sharded group has failed after it changed some ranges.
     VersionsDiffer(&'a GroupName),
-    /// No Nacos gateway renews its lease in this naming group.
-    NacosGatewayMissing(&'a GroupName),
+    /// No gateway renews its lease in this group.
+    GatewayMissing(&'a GroupName),
 }
 
 /// A condition as it is shown to users.
@@ -179,7 +179,7 @@ impl Condition<'_> {
                 group_problem(name, kind, level, quotas, issue)?
             }
             Self::VersionsDiffer(name) => differing_versions(name),
-            Self::NacosGatewayMissing(name) => missing_gateway(name),
+            Self::GatewayMissing(name) => missing_gateway(name),
         })
     }
 }

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use quorate_catalog::{CatalogReply, Change, PluginToPublish, PublishedPlugin};
 use quorate_machine::CONTRACT_VERSION;
-use quorate_types::{Level, NodeId, PluginDigest, PluginReference};
+use quorate_types::{Declarations, Level, NodeId, PluginDigest, PluginReference};
 use std::sync::Arc;
 use tokio_util::task::TaskTracker;
 
@@ -121,6 +121,11 @@ impl PublishedPlugins {
                 "uploading a plugin that imports `store-text`, such as a typed plugin in TypeScript";
             self.catalog.require_finalized(Level::RELEASE_0_5, feature, deadline).await?;
         }
+        if checked.declarations != Declarations::default() {
+            let feature = "uploading a plugin that declares namespaces or leases";
+            self.catalog.require_finalized(Level::RELEASE_0_5, feature, deadline).await?;
+        }
+        let is_finalized = self.cluster.catalog_state().level() >= Level::RELEASE_0_5;
         let mut plugin = PluginToPublish {
             reference,
             digest,
@@ -128,6 +133,7 @@ impl PublishedPlugins {
             kind: checked.kind,
             has_lifecycle: checked.has_lifecycle,
             has_timers: checked.has_timers,
+            declarations: is_finalized.then_some(checked.declarations),
             contract_version: CONTRACT_VERSION.to_owned(),
             stored_on: Vec::new(),
         };

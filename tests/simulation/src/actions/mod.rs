@@ -74,6 +74,7 @@ pub(crate) fn plugins() -> impl Iterator<Item = PluginToPublish> {
         kind,
         has_lifecycle: true,
         has_timers: true,
+        declarations: None,
         contract_version: "0.1.0".into(),
         stored_on: vec![NodeId(1)],
     })

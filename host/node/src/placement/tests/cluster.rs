@@ -105,6 +105,7 @@ impl Cluster {
             kind: MachineKind::Store,
             has_lifecycle: false,
             has_timers: false,
+            declarations: None,
             contract_version: "0.1.0".into(),
             stored_on: vec![DRIVER],
         }));

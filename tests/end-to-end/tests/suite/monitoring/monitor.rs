@@ -219,21 +219,27 @@ async fn check_fork_awaited_on_other_node(owner: &Caller, address: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn missing_gateway_is_reported_when_nacos_registry_group_receives_no_commands() {
-    let cluster = Cluster::start().await;
-    // The check for a missing gateway reads no plugin data, so any plugin can stand in for `naming`.
-    json(&cluster, &format!("plugin upload test/naming@1 {}", component("counter").display()));
-    // The unrelated group has no matching config group. It is the first to become idle.
-    for name in ["naming-rules", "config", "naming"] {
-        json(&cluster, &format!("group create test/{name} --plugin test/naming@1"));
+async fn missing_gateway_is_reported_when_a_group_with_leases_receives_no_commands() {
+    let (cluster, directory) = (Cluster::start().await, tempfile::tempdir().unwrap());
+    // The check reads no plugin data, so any plugin can declare leases. The tenant `alone` has no other group of a
+    // gateway, and is the first to become idle.
+    for (name, section) in
+        [("alone/leases", "leases"), ("test/data", "namespaces"), ("test/leases", "leases")]
+    {
+        let (section, path) = (format!("quorate:{section}"), directory.path().join("plugin.wasm"));
+        let length = u8::try_from(section.len()).unwrap();
+        let counter = std::fs::read(component("counter")).unwrap();
+        std::fs::write(&path, [&counter[..], &[0, length + 1, length], section.as_bytes()].concat()).unwrap();
+        json(&cluster, &format!("plugin upload {name}@1 {}", path.display()));
+        json(&cluster, &format!("group create {name} --plugin {name}@1"));
     }
     let renew = |group: &str| assert_eq!(cluster.quorate(&["submit", group, "add 1"]).code, 0);
-    renew("test/naming-rules");
-    renew("test/naming");
+    renew("alone/leases");
+    renew("test/leases");
     let anonymous = Caller { address: cluster.node(1).address().to_owned(), token: String::new() };
     let missing = json!(["nacos_gateway_missing"]);
     let response = anonymous.wait_for_values("Problems", json!({}), "problems/kind", missing).await;
-    assert_eq!(response["problems"][0]["group"], "test/naming");
-    renew("test/naming");
+    assert_eq!(response["problems"][0]["group"], "test/leases");
+    renew("test/leases");
     anonymous.wait_for_values("Problems", json!({}), "problems/kind", json!([])).await;
 }
