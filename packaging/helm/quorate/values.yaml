@@ -99,7 +99,7 @@ nacos:
   storage: { size: 2Gi, className: "" }
   service: { type: ClusterIP, annotations: {} }
   dns:
-    # Answers on port 53 of the Service, without authentication.
+    # Answers on port 53 of the Service RELEASE-nacos-dns, without authentication.
     enabled: false
     domain: nacos
     namespaces: [public]

@@ -1,9 +1,11 @@
 {{- $values := .Values.nacos }}
 {{- if $values.enabled }}
 {{- $name := print .Release.Name "-nacos" }}
+{{- /* Before 1.34, an update of a parallel set ignores minReadySeconds, so the next gateway to stop waits instead. */}}
+{{- $delay := semverCompare "<1.34-0" .Capabilities.KubeVersion.Version | ternary "35" "5" }}
 {{- /* The cache is a subdirectory, because the gateway does not own the volume's root and cannot make it private. */}}
 {{- $args := list
-  "--listen=0.0.0.0:8848" "--shutdown-delay=5" "--cache-dir=/var/cache/quorate-nacos/cache"
+  "--listen=0.0.0.0:8848" (print "--shutdown-delay=" $delay) "--cache-dir=/var/cache/quorate-nacos/cache"
   (print "--tenant=" $values.tenant)
   (printf "--advertise=$(POD_NAME).%s-pods.%s.svc:8848" $name .Release.Namespace)
 }}
@@ -43,6 +45,19 @@ spec:
     - { name: dns, port: 53, targetPort: dns, protocol: UDP }
     - { name: dns-tcp, port: 53, targetPort: dns-tcp, protocol: TCP }
     {{- end }}
+{{- if $values.dns.enabled }}
+---
+# A merge patch identifies ports by their number, so it cannot add both protocols to the Service above or to the pods.
+# This Service is created whole, and needs no named port.
+apiVersion: v1
+kind: Service
+metadata: {{- include "quorate.metadata" (dict "root" . "name" (print $name "-dns")) | nindent 2 }}
+spec:
+  selector: {{- include "quorate.selector" $component | nindent 4 }}
+  ports:
+    - { name: dns, port: 53, targetPort: 8053, protocol: UDP }
+    - { name: dns-tcp, port: 53, targetPort: 8053, protocol: TCP }
+{{- end }}
 ---
 {{ include "quorate.disruptionBudget" $component }}
 ---

@@ -60,6 +60,25 @@ fn services_and_monitors_match_their_pods_and_the_alerts() {
 }
 
 #[test]
+fn enabling_dns_needs_no_patch_of_ports() {
+    let Some(chart) = Resources::render(&[FULL]) else { return };
+    let service = &chart.get("Service", "quorate-nacos-dns")["spec"];
+    assert_eq!(service["selector"], chart.get("Service", "quorate-nacos")["spec"]["selector"]);
+    let ports =
+        list(&service["ports"]).iter().map(|port| (text(&port["protocol"]), port["targetPort"].as_i64()));
+    assert_eq!(Vec::from_iter(ports), [("UDP", Some(8053)), ("TCP", Some(8053))]);
+}
+
+#[test]
+fn gateway_delays_its_stop_where_kubernetes_does_not_pause_an_update() {
+    for (version, delay) in [("1.33.5-eks-1", "--shutdown-delay=35"), ("1.34.0", "--shutdown-delay=5")] {
+        let Some(chart) = Resources::render(&[FULL, "--kube-version", version]) else { return };
+        let arguments = list(&container(chart.get("StatefulSet", "quorate-nacos"))["args"]);
+        assert!(arguments.iter().any(|argument| text(argument) == delay), "{version}");
+    }
+}
+
+#[test]
 fn invalid_values_are_refused_by_name() {
     for (values, message) in [
         ("nodes.replica=5", "replica"),
