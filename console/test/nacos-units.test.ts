@@ -50,7 +50,7 @@ test("repacked archives are read", () => {
   const item = { group: "G", dataId: "1.10", content: "a", about: { app: "", description: "two lines", type: "yaml" } };
   for (const root of ["", "./", "export/", "a\\b\\"]) {
     const files = { [`${root}G/`]: "", [`${root}G/1.10`]: "a", [`${root}.metadata.yml`]: metadata };
-    const archive = zip({ "__MACOSX/G/._1.10": "x", ".DS_Store": "x", ...files });
+    const archive = zip({ "__MACOSX/G/._1.10": "x", ".DS_Store": "x", "._G": "x", ".git/config": "x", ...files });
     assert.deepEqual(readArchive(archive), { items: [item], refused: [] }, root);
   }
   for (const encoded of ["\xb6\xa9\xb5\xa5", Buffer.from("订单").toString("latin1")]) {

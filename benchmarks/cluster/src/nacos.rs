@@ -2,6 +2,7 @@
 //! clients to another gateway. The latency can also be measured on a Nacos server.
 
 use crate::figures::{log_progress, milliseconds, percentile, print_line};
+use crate::process::cpu_time;
 use clap::Args;
 use futures::future::join_all;
 use quorate_end_to_end::memory::resident_bytes;
@@ -65,6 +66,12 @@ fn parse_address(text: &str) -> Result<(String, u16), String> {
 
 fn service(number: usize) -> String {
     format!("service-{number}")
+}
+
+/// Returns the CPU time of the nodes, of the second gateway, and of this process.
+fn cpu_times(deployment: &Deployment) -> [Duration; 3] {
+    let nodes = deployment.cluster.nodes().iter().filter_map(|node| node.process()).map(cpu_time).sum();
+    [nodes, cpu_time(deployment.process_id(1)), cpu_time(std::process::id())]
 }
 
 /// Passes each pushed `serviceInfo` to `receive`, until `duration` has passed.
@@ -176,12 +183,18 @@ impl Load {
                 incomplete
             });
         }
-        let start = Instant::now();
+        let (start, before) = (Instant::now(), cpu_times(deployment));
         deployment.kill_gateway(0);
         drop(clients);
         let _clients = self.connect_clients("127.0.0.1", port).await;
         let seconds = start.elapsed().as_secs_f64();
         print_line(&format!("all clients had moved {seconds:.1} s after their gateway was killed"));
+        let after = cpu_times(deployment);
+        let [nodes, gateway, clients] =
+            [0, 1, 2].map(|index| after[index].saturating_sub(before[index]).as_secs_f64());
+        print_line(&format!(
+            "CPU time of the move: nodes {nodes:.1} s, gateway {gateway:.1} s, clients {clients:.1} s"
+        ));
         let incomplete: usize = observing.join_all().await.iter().sum();
         print_line(&format!("{incomplete} instance lists lacked a live instance"));
     }
@@ -203,7 +216,10 @@ pub(crate) async fn run(arguments: &Arguments) {
         load.measure_pushes(host, *port).await;
         return;
     }
-    let mut deployment = Deployment::start(2).await;
+    let mut deployment = Deployment::start_nodes().await;
+    let [first, second] =
+        ["cache-1", "cache-2"].map(|name| deployment.cluster.directory().join(name).display().to_string());
+    deployment.add_gateways(&[&["--cache-dir", &first], &["--cache-dir", &second]]).await;
     let clients = load.measure_pushes("127.0.0.1", deployment.port(0)).await;
     print_line(&format!("the gateway uses {} MiB", resident_bytes(deployment.process_id(0)) >> 20));
     load.measure_failover(&mut deployment, clients).await;

@@ -5,7 +5,7 @@ import { count, NONE } from "../format";
 import { t } from "../i18n";
 import { Input, Meter, type Values } from "../ui";
 import { groupName, groupOf, type Layout, type Scope } from "./layout";
-import { ask, change, ifSupported } from "./protocol";
+import { ask, change, ifSupported, Outdated } from "./protocol";
 import { ReviewedAction } from "./review";
 import type { Namespace } from "./scope";
 
@@ -102,10 +102,18 @@ export function EditLimits({ scope, disabled }: { scope: Scope; disabled?: strin
     ["connections", t("Connections per gateway")],
     ["requests_per_second", t("Requests per second per gateway")],
   ];
-  const save = async (_: AllLimits, values: Values): Promise<void> => {
+  const save = async (shown: AllLimits, values: Values): Promise<void> => {
     const limit = (key: string): number | null => (values.text(key) ? Number(values.text(key)) : null);
     const limits = Object.fromEntries(LIMIT_KEYS.map((key) => [key, limit(key)]));
-    await change(groupOf(scope, "config"), { "set-limits": { namespace, limits } });
+    // Another user may have changed the other limits since the dialog opened.
+    const isEdited = (key: keyof AllLimits): boolean => limit(key) !== (shown[key] ?? null);
+    const set = (only?: string[]): Promise<void> =>
+      change(groupOf(scope, "config"), { "set-limits": { namespace, limits, only } });
+    await set(LIMIT_KEYS.filter(isEdited)).catch((error: unknown) => {
+      if (error instanceof Outdated) return set();
+      throw error;
+    });
+    if (!isEdited("instances")) return;
     try {
       await change(groupOf(scope, "naming"), { "limit-instances": { namespace, instances_max: limit("instances") } });
     } catch (cause) {

@@ -17,7 +17,7 @@ export function isOutdated({ kind, payload }: Outcome): boolean {
   return kind !== "reply" && /unknown (field|variant)/.test(new TextDecoder().decode(payload));
 }
 
-class Outdated extends ApiError {}
+export class Outdated extends ApiError {}
 
 /** A rejection is plain text, or JSON with a code and a message. */
 function rejectionMessage(text: string): string {

@@ -220,8 +220,10 @@ const IMPURE_IDENTIFIERS: [&str; 11] = [
 
 #[test]
 fn pure_crates_use_no_io_clock_randomness_or_threads() {
-    for directory in
-        PURE_CRATES.map(|name| format!("host/{name}")).into_iter().chain(["backup/plan", "gateways/nacos/decisions"].map(str::to_owned))
+    for directory in PURE_CRATES
+        .map(|name| format!("host/{name}"))
+        .into_iter()
+        .chain(["backup/plan", "gateways/nacos/decisions"].map(str::to_owned))
     {
         let sources = checkout().join(directory).join("src");
         let impure = sources_with(&IMPURE_IDENTIFIERS, &sources);

@@ -120,7 +120,7 @@ async fn groups_running_previously_released_plugins_can_be_recreated_and_upgrade
     for (call, status, _) in new_calls {
         checks.send(call, "", b"", status, "quorate-nacos upgrade");
     }
-    for expected in ["upgraded nacos/naming to nacos/naming@3", "nacos/config runs nacos/config@3"] {
+    for expected in ["upgraded nacos/naming to nacos/naming@4", "nacos/config runs nacos/config@4"] {
         let output = deployment.run_nacos_command(&["upgrade"]);
         assert!(output.status.success(), "{output:?}");
         checks.contains("upgrade", String::from_utf8_lossy(&output.stdout), expected);

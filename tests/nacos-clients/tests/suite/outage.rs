@@ -175,6 +175,34 @@ async fn discovery_survives_lost_quorum_and_gateway_restart_and_is_reconciled() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn cache_does_not_revive_a_revoked_token_and_gateway_without_one_is_not_ready() {
+    let mut deployment = Deployment::start_nodes().await;
+    deployment.secure(0).await;
+    let [cache, own] = ["cache", "gateway.token"]
+        .map(|name| deployment.cluster.directory().join(name).display().to_string());
+    deployment.add_gateways(&[&["--token-file", &own, "--cache-dir", &cache]]).await;
+    let [ada, eve] =
+        ["ada", "eve"].map(|name| deployment.create_token(name, &["--tenant", "nacos", "--role", "write"]));
+    let (port, path) = (deployment.port(0), "/v1/cs/configs?dataId=app&accessToken=");
+    wait_for_response(port, "POST", &format!("{path}{eve}&content=secret"), "true").await;
+    deployment.stop_gateway(0);
+    deployment.restart_gateway(0).await;
+    let listed = deployment.run_as_admin(&["token", "list", "--output", "json"]);
+    let listed: serde_json::Value = serde_json::from_str(&listed).expect("JSON");
+    let token =
+        listed["tokens"].as_array().and_then(|tokens| tokens.iter().find(|token| token["name"] == "eve"));
+    deployment.run_as_admin(&["token", "revoke", &token.expect("it is listed")["id"].to_string()]);
+    wait_for_response(port, "GET", &format!("{path}{ada}"), "secret").await;
+
+    lose_quorum(&mut deployment, &ada, "app").await;
+    let (status, body) = http_request(port, "GET", &format!("{path}{eve}")).expect("a response");
+    assert!([403, 503].contains(&status), "{status} {body}");
+    let fresh = deployment.spawn_gateway(&["--token-file", &own]);
+    wait_for_response(fresh, "GET", "/nacos/v1/console/health/readiness", "cluster problems").await;
+    assert_eq!(http_request(fresh, "GET", "/nacos/v1/console/health/readiness").expect("a response").0, 503);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn programs_with_spring_call_a_provider_that_starts_without_a_quorum() {
     let program = match java("spring", "clients.Outage") {
         Ok(program) => program,

@@ -42,7 +42,7 @@ async fn quorate(deployment: &Deployment, token: &str, command: &str) -> String 
 
 async fn assert_grants_hold_without_a_gateway(deployment: &Deployment, token: &str) {
     const DENIED: &str = "has the role namespaces (dev:write, prod:read)";
-    deployment.run_as_admin(&["group", "create", "nacos/private", "--plugin", "nacos/config@3"]);
+    deployment.run_as_admin(&["group", "create", "nacos/private", "--plugin", "nacos/config@4"]);
     for (command, expected) in [
         (r#"query nacos/config {"get":{"config":{"namespace":"prod","data_id":"a"}}}"#, "md5"),
         (r#"query nacos/config {"get":{"config":{"namespace":"private","data_id":"a"}}}"#, "FORBIDDEN"),

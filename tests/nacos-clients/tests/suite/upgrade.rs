@@ -1,4 +1,4 @@
-//! Tests of upgrading the groups of Quorate 0.3, and of using version 3 of the plugins on their data.
+//! Tests of upgrading the groups of Quorate 0.3 and 0.4, and of using the current plugins on their data.
 
 use super::checks::Checks;
 use super::lifecycle::{create_groups, upload_released_plugins};
@@ -86,5 +86,36 @@ async fn data_of_release_0_3_gains_the_new_features_and_survives_a_rollback() {
     let mut checks = Checks::new(deployment.port(0));
     checks.run_script(r#"GET /v1/ns/instance/list?serviceName=db -> 200 "port":2"#);
     checks.run_script(r#"GET /v2/cs/config?dataId=app&group=DEFAULT_GROUP -> 200 "data":"b""#);
+    checks.finish();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn plugins_of_release_0_4_serve_namespace_tokens_before_and_after_their_upgrade() {
+    let mut deployment = Deployment::start_node().await;
+    upload_released_plugins(&deployment, "b21e07db", 3);
+    create_groups(&deployment, 3);
+    deployment.secure(1).await;
+    let team = deployment.create_token("team", &["--tenant", "nacos", "--namespace", "public:write"]);
+    let own = deployment.cluster.directory().join("gateway.token").display().to_string();
+    let run = |arguments: &str| {
+        let output = deployment.run_nacos_command(&Vec::from_iter(
+            ["--token-file", &own].into_iter().chain(arguments.split(' ')),
+        ));
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+    };
+    let mut checks = Checks::new(deployment.port(0));
+    let script = "POST /v1/cs/configs?dataId=app&content=a -> 200 true
+        GET /v1/cs/configs?dataId=app&tenant=dev -> 403 permission
+        POST /v1/ns/instance?serviceName=web&ip=::1&port=1 -> 200 ok
+        DELETE /v1/ns/instance?serviceName=web&ip=::1&port=1 -> 200 ok";
+    let script = script.replace(" -> ", &format!("&accessToken={team} -> "));
+    checks.run_script(&script);
+    checks.contains("a limit of version 3", run("limits --configs 77"), "77");
+    checks.contains("a limit of version 4", run("limits --history-mib 33"), "quorate-nacos upgrade");
+
+    checks.contains("upgrade", run("upgrade"), "upgraded nacos/naming to nacos/naming@4");
+    checks.run_script(&script);
+    let limits = run("limits --history-mib 33 --connections 55");
+    ["33", "55", "77"].into_iter().for_each(|limit| checks.contains("all limits", &limits, limit));
     checks.finish();
 }
