@@ -18,7 +18,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -28,6 +28,9 @@ use tonic::transport::Server;
 
 /// Nacos clients derive the gRPC port by adding this offset to the HTTP port.
 const GRPC_PORT_OFFSET: u16 = 1000;
+/// The connections that may wait to be accepted. All clients of a killed gateway arrive at once, and with the default of 128,
+/// some would be reset.
+const LISTEN_BACKLOG: u32 = 16_384;
 /// The largest gRPC message that clients send.
 const MESSAGE_BYTES_MAX: usize = 10 * 1024 * 1024 + 64 * 1024;
 /// The delay after a failed `accept`.
@@ -70,8 +73,14 @@ pub(crate) enum StartError {
     Failed(#[from] tonic::transport::Error),
 }
 
-async fn bind(address: SocketAddr) -> Result<TcpListener, StartError> {
-    TcpListener::bind(address).await.map_err(|error| StartError::Listen { address, error })
+fn bind(address: SocketAddr) -> Result<TcpListener, StartError> {
+    let listen = || {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        socket.listen(LISTEN_BACKLOG)
+    };
+    listen().map_err(|error| StartError::Listen { address, error })
 }
 
 fn open_cache(arguments: &Arguments, callers: &Callers) -> Result<Option<Arc<CacheDirectory>>, StartError> {
@@ -91,9 +100,9 @@ fn open_cache(arguments: &Arguments, callers: &Callers) -> Result<Option<Arc<Cac
 pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Result<(), StartError> {
     let port = arguments.listen.port();
     let grpc_port = port.checked_add(GRPC_PORT_OFFSET).ok_or(StartError::Port(port))?;
-    let http_listener = bind(arguments.listen).await?;
+    let http_listener = bind(arguments.listen)?;
     let bind_others = async || {
-        let grpc = bind(SocketAddr::new(arguments.listen.ip(), grpc_port)).await?;
+        let grpc = bind(SocketAddr::new(arguments.listen.ip(), grpc_port))?;
         let dns = dns::Server::bind(&arguments.dns).await;
         Ok::<_, StartError>((grpc, dns.map_err(|(address, error)| StartError::Listen { address, error })?))
     };

@@ -2,6 +2,10 @@
 
 use std::process::ExitCode;
 
+/// The same as in `quorate`, for the same reason.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     // The same text as `quorate_server::release::RELEASE`, without linking the node into the gateway.
     quorate_nacos::main(env!("QUORATE_RELEASE"))
