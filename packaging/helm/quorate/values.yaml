@@ -101,6 +101,7 @@ nacos:
   dns:
     # Answers on port 53 of the Service RELEASE-nacos-dns, without authentication.
     enabled: false
+    service: { type: ClusterIP, annotations: {} }
     domain: nacos
     namespaces: [public]
   resources:

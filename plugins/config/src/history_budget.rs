@@ -1,7 +1,7 @@
 //! Bounds the history of each namespace, so that one namespace cannot fill the tenant's quota with it.
 
 use crate::configs::Configs;
-use crate::keys::{self, CHARGED_ENTRIES, HISTORY_USAGES, OVER_BUDGET, in_namespace};
+use crate::keys::{self, HISTORY_USAGES, LAST_EVICTED, OVER_BUDGET, in_namespace};
 use crate::record::{ChargedEntry, json_line, parse, read};
 use nacos_rules::check_namespace;
 use nacos_rules::config::{Refusal, Refused};
@@ -52,14 +52,20 @@ impl Configs<'_> {
 
     /// Deletes the oldest entries of a namespace that is over its budget.
     fn evict(&mut self, namespace: &str) {
+        let cursor = in_namespace(LAST_EVICTED, namespace);
         for _ in 0..EVICTED_PER_CALL_MAX {
             let HistoryUsage { bytes, bytes_max } = usage(self.store, namespace);
-            let oldest = || self.store.prefix(in_namespace(CHARGED_ENTRIES, namespace)).page(1).next();
+            // Starting at the last evicted entry spares the store from stepping over all earlier tombstones.
+            let oldest = || {
+                let start = keys::charged_entry(namespace, read(self.store, &cursor).unwrap_or_default());
+                self.store.range(start, Some(&keys::charged_entry(namespace, u64::MAX))).page(1).next()
+            };
             let Some(ChargedEntry { at_ms, id, .. }) =
                 (bytes > bytes_max).then(oldest).flatten().and_then(|pair| parse(&pair.value))
             else {
                 return;
             };
+            self.store.put(&cursor, json_line(&id));
             self.delete_history_entry(at_ms, id);
             // After a rollback, an earlier version may have deleted the entry alone.
             self.refund_history(namespace, id);

@@ -12,6 +12,7 @@
 //! | `y` namespace, ID | `ChargedEntry`: a history entry that counts against the namespace's budget |
 //! | `z` namespace | `HistoryUsage` |
 //! | `o` namespace | empty: the history is still over its budget |
+//! | `e` namespace | the ID of the last history entry that was evicted |
 //! | `g` CONFIG, gray name | `Gray` |
 //! | `v` CONFIG, gray name | the content of a gray release |
 //! | `a` gateway | the gateway's `Lease` |
@@ -42,6 +43,7 @@ pub(crate) const LIMITS: &[u8] = b"m";
 pub(crate) const CHARGED_ENTRIES: &[u8] = b"y";
 pub(crate) const HISTORY_USAGES: &[u8] = b"z";
 pub(crate) const OVER_BUDGET: &[u8] = b"o";
+pub(crate) const LAST_EVICTED: &[u8] = b"e";
 
 /// Returns CONFIG, the key of a configuration without a table prefix. The change index uses it too.
 pub(crate) fn name(config: &ConfigName) -> Vec<u8> {

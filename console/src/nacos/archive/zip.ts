@@ -6,9 +6,9 @@ export const ARCHIVE_BYTES_MAX = 64 * 1024 * 1024;
 export const ARCHIVE_CONFIGS_MAX = 10_000;
 /** Leaves room for a directory and a macOS resource fork for each configuration. */
 const ENTRIES_MAX = 4 * ARCHIVE_CONFIGS_MAX;
-/** Directories, and files that operating systems add. */
+/** Directories, and files that operating systems, editors and version control add. */
 const IGNORED =
-  /\/$|(^|\/)((__MACOSX|\.git|\.hg|\.svn|\.idea|\.vscode)\/|(\.DS_Store|Thumbs\.db|desktop\.ini|\.git(ignore|attributes|keep)|\._[^/]*)$)/;
+  /\/$|(^|\/)((__MACOSX|\.git|\.hg|\.svn|\.idea|\.vscode)\/|(\.DS_Store|Thumbs\.db|desktop\.ini|\._[^/]*)$)/;
 
 const END_SIGNATURE = 0x06054b50;
 const ZIP64_LOCATOR_SIGNATURE = 0x07064b50;

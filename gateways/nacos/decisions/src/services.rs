@@ -143,16 +143,18 @@ impl<Sender> Known<Sender> {
         (!shown.instances.is_empty() || !self.views.is_doubtful(service, floor)).then_some(shown)
     }
 
-    /// Returns a namespace's last list of services, unless it may lack one, plus those that have become known otherwise.
+    /// Like `existing`, unless the result may lack a service.
     pub fn list(&mut self, floor: u64, namespace: &str) -> Option<Vec<ServiceName>> {
-        if self.lists.is_doubtful(&namespace.to_owned(), floor) {
-            return None;
-        }
-        let listed = self.lists.get(&namespace.to_owned())?.iter();
+        (!self.lists.is_doubtful(&namespace.to_owned(), floor)).then(|| self.existing(namespace))
+    }
+
+    /// Returns a namespace's last list of services, plus those that have become known otherwise.
+    pub fn existing(&mut self, namespace: &str) -> Vec<ServiceName> {
+        let listed = self.lists.get(&namespace.to_owned()).into_iter().flat_map(|names| names.iter());
         let cached = self.views.iter().filter(|(_, view)| view.exists).map(|(service, _)| service);
         let all = listed.chain(cached).chain(self.overlay.entries().map(|(service, ..)| service));
         let names: BTreeSet<_> = all.filter(|service| service.namespace == namespace).collect();
-        Some(names.into_iter().cloned().collect())
+        names.into_iter().cloned().collect()
     }
 }
 
@@ -192,6 +194,19 @@ mod tests {
         assert_eq!([5, 6].map(|floor| answers(&mut known, floor)), [(true, true), (false, false)]);
         known.doubt(&service, 6, now);
         assert_eq!(answers(&mut known, 0), (false, false));
+    }
+
+    #[test]
+    fn replica_that_is_behind_cannot_shorten_a_list_but_its_names_are_known() {
+        let (mut known, service) = (Known::<()>::default(), view(0, &[]).service);
+        let other = ServiceName { name: "other".to_owned(), ..service.clone() };
+        for (applied, may_lack_changes, names) in
+            [(5, false, vec![other.clone(), service]), (9, true, vec![other.clone()])]
+        {
+            let origin = Origin { applied, current_at: None, may_lack_changes };
+            known.lists.store("public".to_owned(), Arc::new(names), origin, Duration::ZERO);
+        }
+        assert_eq!((known.list(0, "public"), known.existing("public")), (None, vec![other]));
     }
 
     #[test]

@@ -40,10 +40,8 @@ pub(super) fn decode_path(name: &[u8]) -> String {
 fn is_ignored(path: &str) -> bool {
     let mut parts = path.rsplit('/');
     let name = parts.next().unwrap_or_default();
-    matches!(
-        name,
-        "" | ".DS_Store" | "Thumbs.db" | "desktop.ini" | ".gitignore" | ".gitattributes" | ".gitkeep"
-    ) || name.starts_with("._")
+    matches!(name, "" | ".DS_Store" | "Thumbs.db" | "desktop.ini")
+        || name.starts_with("._")
         || parts.any(|part| matches!(part, "__MACOSX" | ".git" | ".hg" | ".svn" | ".idea" | ".vscode"))
 }
 

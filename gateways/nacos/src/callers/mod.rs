@@ -10,9 +10,9 @@ use crate::connections::Connections;
 use crate::environment::{Cause, Environment, Failure, Link};
 use crate::guarded::Guarded;
 use crate::refusal::{Refusal, RefusalKind};
-use crate::upstream::{Group, Identity};
+use crate::upstream::{Group, Identity, probe_query};
 use nacos_rules::config::By;
-use quorate_client::{Token, mask_tokens};
+use quorate_client::{Consistency, Token, mask_tokens};
 use quorate_nacos_decisions::availability::Phase;
 use quorate_nacos_decisions::token_digest::SecretDigest;
 use quorate_nacos_decisions::trust::Trust;
@@ -172,21 +172,31 @@ impl Callers {
     /// Returns the permissions of a token that a node has just described, if it has any.
     async fn judge(&self, link: &dyn Link, digest: SecretDigest, described: Verified) -> Option<Verified> {
         let needs_quorum = self.trust().needs_quorum(&digest, &described);
-        // The node may have caught up while the quorum was awaited.
-        let has_quorum = needs_quorum && self.has_quorum().await && self.describe(link).await.is_ok();
-        self.trust().record_description(digest, described, has_quorum)
+        let confirmed = if needs_quorum { self.confirm(link).await.flatten() } else { None };
+        let has_quorum = confirmed.is_some();
+        self.trust().record_description(digest, confirmed.map_or(described, Verified::from), has_quorum)
     }
 
-    /// Asks the groups until one answers. It waits for an election.
-    async fn has_quorum(&self) -> bool {
+    /// Returns the description of a link's token by a node that has just reached a quorum. It waits for an election.
+    async fn confirm(&self, link: &dyn Link) -> Option<Option<Token>> {
         let mut groups = self.groups.clone();
         groups.sort_by_cached_key(|group| group.phase() != Phase::Available);
         for group in groups {
-            if group.change(group.probe(&self.gateway_identity)).await.is_ok() {
-                return true;
+            // The link's own node may be the one that is cut off. If it refuses the probe, the quorum must still exist.
+            let probe = async {
+                match link
+                    .query(&group.name, probe_query().to_string().into(), Consistency::Lease, None)
+                    .await
+                {
+                    Err(failure) if failure.cause == Cause::Outage => Err(failure.into()),
+                    _ => group.probe(&self.gateway_identity).await,
+                }
+            };
+            if group.change(probe).await.is_ok() {
+                return self.describe(link).await.ok();
             }
         }
-        false
+        None
     }
 
     fn revoke(&self, digest: &SecretDigest) {
@@ -216,6 +226,8 @@ impl Callers {
             Err(failure) if !is_refusal(&failure) => return Err(failure),
             result => result.is_err(),
         };
+        let was_refused = self.trust().refuses_anonymous() == Some(true);
+        let is_refused = is_refused || (was_refused && self.confirm(self.anonymous.link()).await.is_none());
         let mut trust = self.trust();
         if is_refused && trust.refuses_anonymous() == Some(false) {
             self.trust_withdrawn.notify_one();
@@ -272,10 +284,11 @@ impl Callers {
         // Any other reference belongs to a connection or a request.
         let is_idle = Arc::strong_count(&self.anonymous) == 1
             && !self.anonymous.was_used_within(ANONYMOUS_IDLE_TIMEOUT, self.environment.now());
-        let is_known = self.trust().refuses_anonymous().is_some();
+        let known = self.trust().refuses_anonymous();
         if is_idle && may_forget {
-            self.trust().set_refuses_anonymous(None);
-        } else if (is_known || !self.has_token() || self.is_cut_off())
+            // A refusal is kept, because a node that survives an outage may have missed it.
+            self.trust().set_refuses_anonymous(known.filter(|is_refused| *is_refused));
+        } else if (known.is_some() || !self.has_token() || self.is_cut_off())
             && self.check_anonymous().await.unwrap_or(false)
         {
             connections.close_for_identity(&self.anonymous);

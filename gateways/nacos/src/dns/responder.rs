@@ -56,18 +56,17 @@ impl Responder {
         loop {
             let (mut zone, mut is_complete) = (self.listing.borrow().zone.clone(), true);
             for namespace in namespaces {
-                match self.gateway.naming.for_namespace(namespace).list_all(identity, namespace).await {
-                    Ok(names) if services.get(namespace) == Some(&names) => {}
-                    Ok(names) => {
-                        services.insert(namespace, names);
-                        zone = Arc::new(Zone::new(zone.domain.clone(), services.values().flatten()));
+                let naming = self.gateway.naming.for_namespace(namespace);
+                let names = naming.list_all(identity, namespace).await.unwrap_or_else(|refusal| {
+                    is_complete = false;
+                    if log_throttle.should_log() {
+                        tracing::warn!(namespace, "failed to list the services for DNS: {refusal}");
                     }
-                    Err(refusal) => {
-                        is_complete = false;
-                        if log_throttle.should_log() {
-                            tracing::warn!(namespace, "failed to list the services for DNS: {refusal}");
-                        }
-                    }
+                    naming.known_services(namespace)
+                });
+                if services.get(namespace) != Some(&names) {
+                    services.insert(namespace, names);
+                    zone = Arc::new(Zone::new(zone.domain.clone(), services.values().flatten()));
                 }
             }
             self.listing.send_replace(Listing { zone, is_complete });

@@ -45,7 +45,9 @@ impl Naming {
             if identity.is_limited() { permission().map(|()| &*self.gateway_identity)? } else { identity };
         let sender = Sender { writer: author.writer(&self.group.name), connection: connection.cloned() };
         let accepted_ms = self.group.environment.unix_ms();
-        let submit = async || match self.submit(&sender, service, &owner, &change, Some(accepted_ms)).await? {
+        // A connection's changes must keep their order, which a repetition would break. Its `Close` follows them anyway.
+        let time = matches!(owner, Owner::Heartbeat(..)).then_some(accepted_ms);
+        let submit = async || match self.submit(&sender, service, &owner, &change, time).await? {
             // The client is still waiting, so no other wish is later, whatever the clocks say.
             Answer::Overdue | Answer::Superseded => {
                 self.submit(&sender, service, &owner, &change, None).await

@@ -176,6 +176,11 @@ impl Naming {
             .await
     }
 
+    /// Returns the services that the gateway knows of, which may not be all.
+    pub(crate) fn known_services(&self, namespace: &str) -> Vec<ServiceName> {
+        self.known.lock().existing(namespace)
+    }
+
     pub(super) async fn load_list(
         &self,
         identity: &Identity,

@@ -52,7 +52,9 @@ spec:
 apiVersion: v1
 kind: Service
 metadata: {{- include "quorate.metadata" (dict "root" . "name" (print $name "-dns")) | nindent 2 }}
+  annotations: {{- toYaml (dig "service" "annotations" dict $values.dns) | nindent 4 }}
 spec:
+  type: {{ dig "service" "type" "ClusterIP" $values.dns }}
   selector: {{- include "quorate.selector" $component | nindent 4 }}
   ports:
     - { name: dns, port: 53, targetPort: 8053, protocol: UDP }
