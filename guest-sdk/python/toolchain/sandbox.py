@@ -8,14 +8,17 @@ import importlib
 import io
 import os
 import sys
+import time
 import traceback
 from collections.abc import Iterator
+from itertools import islice
 from types import CodeType, FunctionType, TracebackType
 from typing import Any
 
 #: A call's log is limited to 64 lines by default, and the exception comes last.
 TRACEBACK_FRAMES_MAX = 12
 TRACEBACK_CAUSES_MAX = 2
+TRACEBACK_MEMBERS_MAX = 8
 
 #: Where componentize-py mounts the plugin's directory and the standard library.
 _PLUGIN, _LIBRARY = "/0/", "/python/"
@@ -39,6 +42,8 @@ def prepare() -> None:
     if "threading" in sys.modules:
         _explain_waits(sys.modules["threading"])
     sys.excepthook = _trap
+    # The C library would subtract the time at which the plugin was built.
+    vars(time).update(process_time=time.monotonic, process_time_ns=time.monotonic_ns)
     # Otherwise, a call could spend its fuel on a collection that traverses everything imported so far.
     gc.collect()
     gc.freeze()
@@ -154,5 +159,12 @@ def _format(error: BaseException, causes_max: int) -> Iterator[str]:
             yield f'  File "{code.co_filename.removeprefix(_PLUGIN)}", line {line}, in {code.co_name}'
         elif index == half:
             yield f"  [{len(frames) - 2 * half} more frames]"
+    yield from islice(_messages(error), 1 + 2 * TRACEBACK_MEMBERS_MAX)
+
+
+def _messages(error: BaseException) -> Iterator[str]:
+    """Yields an exception's message and notes, and those of its members if it is a group."""
     yield f"{type(error).__name__}: {error}".removesuffix(": ")
     yield from getattr(error, "__notes__", ())
+    for member in error.exceptions if isinstance(error, BaseExceptionGroup) else ():
+        yield from (f"  {line}" for line in _messages(member))

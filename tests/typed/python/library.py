@@ -2,6 +2,7 @@
 
 import email
 import importlib
+import time
 import uuid
 from collections import Counter
 from datetime import datetime
@@ -34,3 +35,11 @@ class Library(Machine):
     @query
     def load(self, ctx: QueryContext, module: str) -> None:
         importlib.import_module(module)
+
+    @query
+    def raise_group(self, ctx: QueryContext) -> None:
+        raise ExceptionGroup("invalid card", [ValueError("no number"), KeyError("holder")])
+
+    @query
+    def has_one_clock(self, ctx: QueryContext) -> bool:
+        return time.process_time() == time.monotonic()

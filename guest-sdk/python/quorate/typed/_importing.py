@@ -1,5 +1,6 @@
 """The command `$import`, which loads rows into a table. `docs/reference/typed.md` specifies it."""
 
+import json
 from typing import Any
 
 from .. import ranges
@@ -67,7 +68,11 @@ def _is_same(table: Table[Any, Any], stored: bytes, row: object) -> bool:
     """Decodes the stored row, because an earlier version may have written it."""
     try:
         old, new = table._row.dump(table._row.read(stored), "row"), table._row.dump(row, "row")
-        # The order of a map's keys makes no difference. The lengths tell `true` from `1`, which Python does not.
-        return old == new or (len(old) == len(new) and _json.parse(old) == _json.parse(new))
+        return old == new or (len(old) == len(new) and _sorted(old) == _sorted(new))
     except Mismatch:
         return False
+
+
+def _sorted(text: bytes) -> str:
+    """Returns JSON text with its maps' keys in order."""
+    return json.dumps(_json.parse(text), sort_keys=True)

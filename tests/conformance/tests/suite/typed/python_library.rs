@@ -23,6 +23,7 @@ fn times_are_parsed_and_time_zones_are_embedded() {
     assert_eq!(probe.query("has_zone", &json!({"zone": "Asia/Kolkata"})), true);
     let message = trap_message(&mut probe, "local_time", &local("1 May 2026 12:00", "Europe/Atlantis"));
     assert!(message.contains("ZoneInfoNotFoundError"), "{message}");
+    assert_eq!(probe.query("has_one_clock", &json!({})), true);
 }
 
 #[test]
@@ -46,4 +47,6 @@ fn traceback_shows_only_user_frames_and_ends_with_suggested_fix() {
     let message = trap_message(&mut probe, "load", &json!({"module": "colorsys"}));
     assert!(message.contains("File \"library.py\", line ") && !message.contains("quorate"), "{message}");
     assert!(message.ends_with("import it at the top of machine.py"), "{message}");
+    let message = trap_message(&mut probe, "raise_group", &json!({}));
+    assert!(message.contains("ValueError: no number") && message.contains("KeyError: 'holder'"), "{message}");
 }
