@@ -14,7 +14,7 @@ use prost::Message;
 use quorate_catalog::{AnyResource, CatalogState, Group};
 use quorate_proto::{reason, v1};
 use quorate_runtime::{Deadline, ManagementPermit, NodeView, RequestError};
-use quorate_types::{GroupName, NodeId, TenantShares};
+use quorate_types::{GroupId, GroupName, NodeId, TenantShares};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::timeout;
 use tonic::{Code, Extensions, Request, Response, Status, metadata::MetadataValue};
@@ -99,7 +99,15 @@ impl Call {
             None => find(self.catalog().await?),
             found => found,
         };
-        Ok(found.ok_or_else(|| RequestError::GroupNotFound { name: name.to_string() })?)
+        let missing = || {
+            if self.is_stale {
+                let detail = "this node's copy lacks the group, and no majority confirmed that";
+                RequestError::NoQuorum { group: GroupId::CATALOG, detail, waited: CATALOG_WAIT_MAX }
+            } else {
+                RequestError::GroupNotFound { name: name.to_string() }
+            }
+        };
+        Ok(found.ok_or_else(missing)?)
     }
 
     /// The tenants' usage, which the catalog's leader tracks.

@@ -50,7 +50,8 @@ fn describe_replica_issue(name: &GroupName, issue: HealthIssue) -> Option<(&'sta
         HealthIssue::NoQuorum => (
             "has no leader, because a majority of its replicas is unavailable",
             format!(
-                "Start a majority of its nodes. If they are permanently lost, run `quorate group recover {name}`."
+                "Start a majority of its nodes. If they are permanently lost, run \
+                 `quorate group recover {name} --survivors NODES --i-know-that-data-may-be-lost`."
             ),
         ),
         HealthIssue::NoReplica => {

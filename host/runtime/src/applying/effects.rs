@@ -232,7 +232,12 @@ impl ApplyWorker {
         let answers = applied.into_answers(|PluginOutput { position, key, events, logs }| {
             let span =
                 usize::try_from(position.ordinal).ok().and_then(|ordinal| spans.get(ordinal)?.as_ref());
-            self.shared.log.write_lines(position.index, &logs, span.map(Span::context));
+            self.shared.log.write_lines(
+                position.index,
+                Some(position.time_ms),
+                &logs,
+                span.map(Span::context),
+            );
             deliveries += self.shared.events.publish(position, key.as_ref(), &events);
         });
         self.shared

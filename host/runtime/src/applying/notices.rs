@@ -61,7 +61,7 @@ pub(super) fn log(shared: &ReplicaShared, notice: &Notice) {
 
 /// Adds a trap to the replica's recent log, and to the node's timeline.
 pub(super) fn record_trap(shared: &ReplicaShared, metrics: &Metrics, trapped: &TrappedCall<'_>) {
-    shared.log.record_trap(trapped.index, trapped.call, trapped.trap);
+    shared.log.record_trap(trapped.index, trapped.log_time_ms, trapped.call, trapped.trap);
     let plugin = shared.progress().plugin.plugin;
     metrics.events.trapped(shared.group, plugin, trapped, clock::now().wall_ms);
 }
@@ -99,7 +99,7 @@ pub(super) fn log_failed_answers(shared: &ReplicaShared, commands: &[Command], r
         {
             let error = String::from_utf8_lossy(&error[..error.len().min(ERROR_BYTES_MAX)]);
             let line = LogLine { level: LogLevel::Warn, message: format!("`answered` failed: {error}") };
-            shared.log.write_lines(result.index, &[line], None);
+            shared.log.write_lines(result.index, None, &[line], None);
         }
     }
 }

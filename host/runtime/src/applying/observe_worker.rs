@@ -165,7 +165,7 @@ impl ObserveWorker {
     }
 
     fn log_query(&self, applied: u64, call: &Call, trace: Option<&TraceContext>) {
-        self.shared.log.write_lines(applied, &call.logs, trace);
+        self.shared.log.write_lines(applied, None, &call.logs, trace);
         if let Outcome::Trapped(trap) = &call.outcome {
             self.record_trap("query", applied, trap, &call.logs);
         }
@@ -199,7 +199,7 @@ impl ObserveWorker {
         for effect in effects {
             match effect {
                 ObserveEffect::Called { event, applied, callback } => {
-                    self.shared.log.write_lines(applied, &callback.logs, None);
+                    self.shared.log.write_lines(applied, None, &callback.logs, None);
                     let tally = CallTally::from_callback(callback.failure.as_ref());
                     self.metrics.record_calls(CallKind::Callback, &tally);
                     if let Some(trap) = callback.failure {

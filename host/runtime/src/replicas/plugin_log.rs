@@ -89,9 +89,15 @@ impl PluginLog {
         self.recent().records()
     }
 
-    /// Records a trap for [`Self::records`]. `call` names the kind of call, such as `query`.
-    pub(crate) fn record_trap(&self, index: u64, call: &str, trap: &Trap) {
-        self.recent().push(clock::now().wall_ms, index, None, &format!("{call}: {trap}"));
+    /// Records a trap for [`Self::records`]. `call` names the kind of call, such as `query`. A call that is in
+    /// the log has `log_time_ms`, so that it does not look new when a restart replays it.
+    pub(crate) fn record_trap(&self, index: u64, log_time_ms: Option<u64>, call: &str, trap: &Trap) {
+        self.recent().push(
+            log_time_ms.unwrap_or_else(|| clock::now().wall_ms),
+            index,
+            None,
+            &format!("{call}: {trap}"),
+        );
     }
 
     /// Returns the number of lines dropped since the replica was opened.
@@ -101,11 +107,17 @@ impl PluginLog {
 
     /// Writes lines, tagged with the tenant, the group, the log index, and the trace of the request that
     /// produced them.
-    pub(crate) fn write_lines(&self, index: u64, lines: &[LogLine], trace: Option<&TraceContext>) {
+    pub(crate) fn write_lines(
+        &self,
+        index: u64,
+        log_time_ms: Option<u64>,
+        lines: &[LogLine],
+        trace: Option<&TraceContext>,
+    ) {
         if lines.is_empty() {
             return;
         }
-        let (time_ms, mut recent) = (clock::now().wall_ms, self.recent());
+        let (time_ms, mut recent) = (log_time_ms.unwrap_or_else(|| clock::now().wall_ms), self.recent());
         lines.iter().for_each(|line| recent.push(time_ms, index, Some(line.level), &line.message));
         drop(recent);
         let (group, tenant) = (&self.group.name, self.group.name.tenant());
@@ -159,11 +171,11 @@ impl LogSink for PluginLog {
     fn write(&self, index: u64, lines: &[LogLine]) {
         // These lines come from saving or loading the plugin's state, which is not part of a request, so
         // there is no trace.
-        self.write_lines(index, lines, None);
+        self.write_lines(index, None, lines, None);
     }
 
     fn write_trap(&self, index: u64, call: &str, trap: &Trap) {
-        self.record_trap(index, call, trap);
+        self.record_trap(index, None, call, trap);
     }
 }
 

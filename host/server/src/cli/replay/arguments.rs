@@ -8,13 +8,14 @@ use crate::cli::{
     exit::Exit,
     failure::Failure,
     local_plugin::compiled_directory,
+    output::note,
     profile::ProfileArguments,
 };
 use clap::{ArgGroup, Args};
 use quorate_backup::{
     BackupError,
     archive::Archive,
-    plan::{History, ResolveError, Scope, Selector, Target},
+    plan::{History, HistoryId, Inventory, ResolveError, Scope, Selector, Target},
     replay::{ReplayOptions, Span},
 };
 use quorate_machine::CodeCacheConfig;
@@ -113,6 +114,9 @@ impl ReplayArguments {
             return Ok((end.history, Span { after: end.range.first, last: end.index }));
         };
         let start = archive.resolve_in(&inventory, &selector(start)).await?;
+        if let Some(warning) = successor_warning(&inventory, &start.history) {
+            note(&warning);
+        }
         let mut last = start.range.last;
         if end != Target::Latest {
             let end = archive.resolve_in(&inventory, &selector(end)).await?;
@@ -131,4 +135,23 @@ impl ReplayArguments {
         let includes_start = self.from.is_some() && self.bisect.is_none() && start.index > start.range.first;
         Ok((start.history, Span { after: start.index - u64::from(includes_start), last }))
     }
+}
+
+/// An index or a time can select a history that the group has since left behind.
+fn successor_warning(inventory: &Inventory, history: &History) -> Option<String> {
+    let HistoryId { cluster, name, group, epoch, .. } = &history.id;
+    let mut others = inventory.histories_in(&Scope::Group(name.base())).map(|other| &other.id);
+    let successor = others
+        .find(|id| (&id.cluster, &id.name) == (cluster, name) && (id.group, id.epoch) > (*group, *epoch))?;
+    Some(if successor.group == *group {
+        format!(
+            "warning: these entries are from before a recovery of {name}, which may have discarded the last of them; \
+             to restore one, add `--epoch {epoch}`"
+        )
+    } else {
+        format!(
+            "warning: these entries are from an earlier group named {name}, with the ID {}, which has been replaced",
+            group.0
+        )
+    })
 }

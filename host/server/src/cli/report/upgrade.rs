@@ -148,7 +148,7 @@ impl Report for HistoryReport {
     fn human(&self) -> String {
         let Self { name, plugin, upgrades } = self;
         if upgrades.is_empty() {
-            return format!("{name} has only ever run {plugin}");
+            return format!("{name} has run {plugin} since it was created or restored");
         }
         let mut table =
             table(&["NUMBER", "FROM", "TO", "REQUESTED BY", "REQUESTED AT", "OUTCOME", "AT", "ENTRY"]);

@@ -276,6 +276,7 @@ async fn archiving_continues_across_plugin_upgrade_failover_and_quorum_loss_reco
     let plugin = fs::read(component("second-counter")).expect("the plugin is built");
     fixture.cluster.upload_bytes(1, "test/counter@2", &plugin).await.expect("an upload");
     fixture.ok("group upgrade test/count test/counter@2 --timeout 60s");
+    let upgraded = fixture.json("group history test/count")["upgrades"][0]["index"].take();
     fixture.cluster.node_mut(3).kill();
     archive(&fixture, "count", "add 1").await;
     assert_eq!((fixture.objects("/plugins/").len(), listed(&fixture, "count", "bases").len()), (2, 1));
@@ -285,6 +286,12 @@ async fn archiving_continues_across_plugin_upgrade_failover_and_quorum_loss_reco
         "--survivors 1 --i-know-that-data-may-be-lost --server {}",
         fixture.cluster.node(1).address()
     );
+    let logs = format!("group logs test/unknown --server {}", fixture.cluster.node(1).address());
+    wait::until("an unconfirmed catalog denies no group", async || {
+        let error = fixture.run(&logs).stderr;
+        if error.contains("NO_QUORUM") { Ok(()) } else { Err(error) }
+    })
+    .await;
     for group in ["quorate/catalog", "test/count"] {
         let warnings = wait::until("the group is recovered", async || {
             let output = fixture.run(&format!("group recover {group} {options}"));
@@ -297,6 +304,11 @@ async fn archiving_continues_across_plugin_upgrade_failover_and_quorum_loss_reco
     stop(service).await;
     assert_eq!(fixture.json("backup list ARCHIVE")["groups"][1]["epoch"], 1);
     assert_eq!(fixture.ok("replay ARCHIVE test/count --query get"), "3");
+    let earlier = fixture.run(&format!("replay ARCHIVE test/count --epoch 0 --from {upgraded}"));
+    assert!(
+        earlier.stderr.contains("before a recovery") && earlier.stderr.contains("--epoch 0"),
+        "{earlier:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

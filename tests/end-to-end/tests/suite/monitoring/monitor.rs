@@ -243,3 +243,23 @@ async fn missing_gateway_is_reported_when_a_group_with_leases_receives_no_comman
     renew("test/leases");
     anonymous.wait_for_values("Problems", json!({}), "problems/kind", json!([])).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn trap_keeps_its_time_when_a_restart_replays_it() {
+    let mut cluster = Cluster::start().await;
+    cluster.upload("faulty").await;
+    json(&cluster, "group create test/loud --plugin test/faulty@1 --nodes 1");
+    cluster.submit("loud", "panic boom").await;
+    let time = async |cluster: &Cluster| {
+        wait::until("the trap is listed", async || {
+            let logs = run(cluster, "group logs test/loud --traps --output json");
+            let listed = serde_json::from_str::<Value>(&logs.stdout).unwrap_or_default();
+            listed["records"][0]["time_ms"].as_u64().ok_or(format!("{logs:?}"))
+        })
+        .await
+    };
+    let first = time(&cluster).await;
+    cluster.node_mut(1).kill();
+    cluster.node_mut(1).start();
+    assert_eq!(time(&cluster).await, first);
+}
