@@ -150,16 +150,18 @@ function takeMetadata(files: Map<string, Uint8Array>, name: string, read: typeof
 
 /** Strips the directories that enclose an export after it was unpacked and packed again. */
 function unwrap(files: Map<string, Uint8Array>): Map<string, Uint8Array> {
-  const paths = [...files.keys()];
-  const root = paths[0]?.replace(/\/.*/s, "/") ?? "";
+  const paths = [...files.keys()].filter((path) => path.indexOf("/") > 0);
+  const root = paths[0]?.replace(/\/.*/s, "/");
+  const hasMetadata = (directory: string): boolean =>
+    files.has(directory + METADATA) || files.has(directory + LEGACY_METADATA);
+  if (!root || hasMetadata("") || !paths.every((path) => path.startsWith(root))) return files;
   // Without a metadata file, the majority decides, so that one stray file does not turn a group into a wrapper.
-  const hasMetadata = files.has(root + METADATA) || files.has(root + LEGACY_METADATA);
-  const nested = paths.filter((path) => path.split("/").length > 2);
-  const encloses =
-    root.endsWith("/") &&
-    paths.every((path) => path.startsWith(root)) &&
-    (hasMetadata || nested.length > paths.length / 2);
-  return encloses ? unwrap(new Map([...files].map(([path, bytes]) => [path.slice(root.length), bytes]))) : files;
+  const voters = paths.filter((path) => !/\/(\.git|README)/.test(path));
+  const nested = voters.filter((path) => path.split("/").length > 2);
+  if (!hasMetadata(root) && nested.length <= voters.length / 2) return files;
+  // A file beside the directory gets a path that is refused.
+  const inner = (path: string): string => (path.startsWith(root) ? path.slice(root.length) : `/${path}`);
+  return unwrap(new Map([...files].map(([path, bytes]) => [inner(path), bytes])));
 }
 
 function importObstacle(item: Item): string | undefined {

@@ -73,20 +73,26 @@ pub(super) fn unpack(zip: &[u8]) -> Result<Files, Refusal> {
         }
     }
     for _ in 0..ENCLOSING_DIRECTORIES_MAX {
-        let Some(length) = enclosing_directory(&files).map(str::len) else { break };
-        files = files.into_iter().map(|(mut path, bytes)| (path.split_off(length), bytes)).collect();
+        let Some(root) = enclosing_directory(&files).map(str::to_owned) else { break };
+        // A file beside the directory gets a path that is refused.
+        let inner = |path: String| path.strip_prefix(&root).map_or_else(|| format!("/{path}"), str::to_owned);
+        files = files.into_iter().map(|(path, bytes)| (inner(path), bytes)).collect();
     }
     Ok(files)
 }
 
 /// Returns the directory, with its slash, that encloses an export that was unpacked and packed again.
 fn enclosing_directory(files: &Files) -> Option<&str> {
-    let root = files.keys().next()?.split_inclusive('/').next().filter(|root| root.ends_with('/'))?;
-    let has_metadata = [Format::Current, Format::Legacy]
-        .iter()
-        .any(|format| files.contains_key(&format!("{root}{}", format.file_name())));
+    let has_metadata = |root: &str| {
+        [Format::Current, Format::Legacy]
+            .iter()
+            .any(|format| files.contains_key(&format!("{root}{}", format.file_name())))
+    };
+    let paths = || files.keys().filter(|path| path.contains('/') && !path.starts_with('/'));
+    let root = paths().next()?.split_inclusive('/').next()?;
     // Without metadata, the majority decides, so that one stray file does not turn a group into a wrapper.
-    let nested = files.keys().filter(|path| path.matches('/').count() > 1).count();
-    (files.keys().all(|path| path.starts_with(root)) && (has_metadata || 2 * nested > files.len()))
-        .then_some(root)
+    let voters = paths().filter(|path| !path.contains("/.git") && !path.contains("/README"));
+    let (nested, flat): (Vec<_>, Vec<_>) = voters.partition(|path| path.matches('/').count() > 1);
+    let encloses = has_metadata(root) || nested.len() > flat.len();
+    (encloses && !has_metadata("") && paths().all(|path| path.starts_with(root))).then_some(root)
 }

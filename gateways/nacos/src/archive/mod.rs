@@ -94,7 +94,7 @@ pub(crate) fn read(zip: &[u8], namespace: &str) -> Result<Contents, Refusal> {
 }
 
 fn read_item(namespace: &str, path: &str, bytes: Vec<u8>, metadata: &mut Metadata) -> Result<Item, String> {
-    let [group, data_id] = path.split('/').collect::<Vec<_>>()[..] else {
+    let (false, &[group, data_id]) = (path.starts_with('/'), &path.split('/').collect::<Vec<_>>()[..]) else {
         return Err("the path does not have the form GROUP/DATA_ID".to_owned());
     };
     // A stray file beside an export's directory would otherwise turn that into a group.

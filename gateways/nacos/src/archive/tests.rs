@@ -73,6 +73,20 @@ fn repacked_archive_is_read_and_unusable_files_are_refused_individually() {
 }
 
 #[test]
+fn stray_files_do_not_hide_the_enclosing_directory() {
+    let listed = b"metadata: [{group: g, dataId: a}]";
+    for strays in [
+        [("e/.gitignore", &b"x"[..]), ("e/README.md", b"x")],
+        [("e/.metadata.yml", listed), ("README.md", b"x")],
+    ] {
+        let Contents { items, refused } =
+            read(&pack(&[strays[0], strays[1], ("e/g/a", b"1")]), "dev").unwrap();
+        assert_eq!(Vec::from_iter(items.iter().map(|item| &*item.config.group)), ["g"], "{refused:?}");
+        assert!(refused.iter().any(|(path, _)| path.contains("README.md")), "{refused:?}");
+    }
+}
+
+#[test]
 fn metadata_file_is_never_published() {
     let zip = pack(&[("notes.txt", b"x"), ("export/.metadata.yml", b"metadata: []"), ("g/a", b"1")]);
     let Contents { items, refused } = read(&zip, "dev").unwrap();
