@@ -5,7 +5,7 @@ use crate::figures::{log_progress, milliseconds, percentile, print_line};
 use crate::process::cpu_time;
 use clap::Args;
 use futures::future::join_all;
-use quorate_end_to_end::memory::resident_bytes;
+use quorate_end_to_end::{Node, memory::resident_bytes};
 use quorate_nacos_clients::{Client, Deployment, ports};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::Value;
@@ -70,7 +70,7 @@ fn service(number: usize) -> String {
 
 /// Returns the CPU time of the nodes, of the second gateway, and of this process.
 fn cpu_times(deployment: &Deployment) -> [Duration; 3] {
-    let nodes = deployment.cluster.nodes().iter().filter_map(|node| node.process()).map(cpu_time).sum();
+    let nodes = deployment.cluster.nodes().iter().filter_map(Node::process).map(cpu_time).sum();
     [nodes, cpu_time(deployment.process_id(1)), cpu_time(std::process::id())]
 }
 

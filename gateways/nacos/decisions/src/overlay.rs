@@ -3,6 +3,7 @@
 use crate::heartbeats::heartbeat_interval_ms;
 use crate::last_known::Weigh;
 use nacos_rules::naming::{Address, Instance, ServiceName, ServiceView};
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -16,9 +17,11 @@ const ENTRY_BYTES: usize = 256;
 pub struct Full;
 
 /// What keeps a registration alive.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Owner {
     Connection(u64),
+    /// A connection from before the gateway's restart, with the name of its lease.
+    Former(String, u64),
     /// The heartbeats for this IP address and port.
     Heartbeat(String, u16),
 }
@@ -72,6 +75,15 @@ pub struct Entry<Sender> {
     bytes: usize,
 }
 
+/// A change for the cache file. After a restart, clients repeat their registrations, but neither a deregistration nor their death.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Removal {
+    service: ServiceName,
+    owner: Owner,
+    withdrawn: BTreeSet<Address>,
+    accepted_ms: u64,
+}
+
 /// The changes that the registry has not confirmed yet.
 #[derive(Debug)]
 pub struct Overlay<Sender> {
@@ -101,6 +113,37 @@ impl<Sender> Overlay<Sender> {
         self.services
             .iter()
             .flat_map(|(service, owners)| owners.iter().map(move |(owner, entry)| (service, owner, entry)))
+    }
+
+    /// Returns a number that increases with every change.
+    pub fn revision(&self) -> u64 {
+        self.sequence
+    }
+
+    /// Returns the changes that only remove instances. `lease` is the gateway's current name.
+    pub fn removals(&self, lease: &str) -> Vec<Removal> {
+        let removal = |(service, owner, entry): (&ServiceName, &Owner, &Entry<Sender>)| {
+            let withdrawn = match &entry.change {
+                Change::Publish { instances, withdrawn } if instances.is_empty() => withdrawn.clone(),
+                Change::Deregister => BTreeSet::new(),
+                _ => return None,
+            };
+            let owner = match owner {
+                Owner::Connection(id) => Owner::Former(lease.to_owned(), *id),
+                owner => owner.clone(),
+            };
+            Some(Removal { service: service.clone(), owner, withdrawn, accepted_ms: entry.accepted_ms })
+        };
+        self.entries().filter_map(removal).collect()
+    }
+
+    pub fn restore(&mut self, Removal { service, owner, withdrawn, accepted_ms }: Removal, sender: Sender) {
+        let change = match owner {
+            Owner::Heartbeat(..) => Change::Deregister,
+            _ => Change::Publish { instances: Vec::new(), withdrawn },
+        };
+        // They fitted when they were saved.
+        self.record(&service, owner, change, sender, accepted_ms).ok();
     }
 
     /// Replaces the owner's earlier change.
@@ -148,6 +191,7 @@ impl<Sender> Overlay<Sender> {
             self.services.remove(service);
         }
         self.bytes -= bytes;
+        self.sequence += 1;
         if let Some((namespace, used)) = self.bytes_by_namespace.remove_entry(&service.namespace)
             && used > bytes
         {
@@ -167,7 +211,7 @@ impl<Sender> Overlay<Sender> {
     pub fn expire(&mut self, now: Duration) -> BTreeSet<ServiceName> {
         let mut changed = BTreeSet::new();
         for (service, owners) in &mut self.services {
-            for Entry { change, .. } in owners.values_mut() {
+            for Entry { change, sequence, .. } in owners.values_mut() {
                 let Change::Register { timeouts: (unhealthy_s, gone_s), heard_at, liveness, .. } = change
                 else {
                     continue;
@@ -178,7 +222,9 @@ impl<Sender> Overlay<Sender> {
                     _ => Liveness::Heard,
                 };
                 if std::mem::replace(liveness, next) != next {
+                    // An answer to its earlier state, which an outage has delayed, must not settle it.
                     self.sequence += 1;
+                    *sequence = self.sequence;
                     changed.insert(service.clone());
                 }
             }
@@ -270,6 +316,26 @@ pub(crate) mod tests {
             assert_eq!(overlay.entries().count(), remaining);
         }
         assert_eq!((overlay.bytes, overlay.bytes_by_namespace.len()), (0, 0));
+    }
+
+    #[test]
+    fn late_answer_does_not_settle_a_registration_that_has_expired_since() {
+        let (mut overlay, (owner, change), service) = (Overlay::default(), register(1), view(0, &[]).service);
+        overlay.record(&service, owner.clone(), change, (), 0).unwrap();
+        overlay.expire(Duration::from_secs(30));
+        overlay.settle(&service, &owner, 1);
+        assert!(overlay.affects(&service));
+    }
+
+    #[test]
+    fn only_removals_survive_a_restart_and_no_new_connection_replaces_them() {
+        let (mut before, mut after, known) = (Overlay::default(), Overlay::default(), view(1, &[1, 2]));
+        before.record(&known.service, Owner::Connection(7), publish(&[], &[2]), (), 0).unwrap();
+        before.record(&known.service, Owner::Connection(8), publish(&[3], &[]), (), 0).unwrap();
+        before.removals("old").into_iter().for_each(|removal| after.restore(removal, ()));
+        after.record(&known.service, Owner::Connection(7), publish(&[4], &[]), (), 0).unwrap();
+        assert_eq!(after.apply(&known.service, Some(&known)), Some(view(1, &[1, 4])));
+        assert!(after.get(&known.service, &Owner::Former("old".to_owned(), 7)).is_some());
     }
 
     #[test]

@@ -30,7 +30,8 @@ const LEASE: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, Debug)]
 pub struct Recovery {
     pub since: Duration,
-    pub has_silent_gateways: bool,
+    /// The last time at which a lease may have belonged to a dead gateway.
+    pub had_silent_gateways_at: Duration,
 }
 
 /// The work of one round.
@@ -86,11 +87,13 @@ impl<Sender: Clone> Known<Sender> {
         let is_copy = |stored: &&Instance| {
             stored.number.is_some() && (&stored.ip, stored.port) == (&instance.ip, instance.port)
         };
-        let lease = if recovery.has_silent_gateways { LEASE } else { Duration::ZERO };
-        let is_judged =
-            now >= recovery.since + Duration::from_secs((*unhealthy_s).into()) + KEEP_ALIVES + lease;
+        let earliest = recovery.since + Duration::from_secs((*unhealthy_s).into()) + KEEP_ALIVES;
+        let judged_at = (recovery.had_silent_gateways_at + KEEP_ALIVES).clamp(earliest, earliest + LEASE);
         match view.instances.iter().find(is_copy) {
-            Some(stored) if stored.healthy && is_judged => Step::Submit,
+            // The cached view may predate the verdict.
+            Some(stored) if stored.healthy && now >= judged_at => {
+                if self.views.stored_at(service) >= Some(judged_at) { Step::Submit } else { Step::Read }
+            }
             None if *liveness == Liveness::Expired => Step::Drop,
             _ => Step::Hold,
         }
@@ -103,6 +106,9 @@ pub fn operation(gateway: String, service: ServiceName, owner: Owner, change: Ch
     match (owner, change) {
         (Owner::Connection(connection), Change::Publish { instances, .. }) => {
             Some(Operation::Publish { gateway, connection, service, instances })
+        }
+        (Owner::Former(gateway, connection), _) => {
+            Some(Operation::Publish { gateway, connection, service, instances: Vec::new() })
         }
         (_, Change::Register { instance, timeouts: (unhealthy_after_s, gone_after_s), .. }) => {
             Some(Operation::Register {
@@ -129,20 +135,21 @@ mod tests {
         let (mut known, (owner, change), at) = (Known::default(), register(1), Duration::from_secs);
         known.overlay.record(&view(0, &[]).service, owner, change, (), 0).unwrap();
         known.overlay.expire(at(30));
-        let mut counts = |stored: Option<bool>, read_at, has_silent_gateways, now| {
+        let mut counts = |stored: Option<bool>, read_at, silent_at, now| {
             let mut view = view(0, stored.map_or(&[], |_| &[1]));
             view.instances
                 .iter_mut()
                 .for_each(|copy| (copy.number, copy.healthy) = (Some(7), stored == Some(true)));
             known.store(view, Origin::default(), at(read_at));
-            let plan = known.plan(Recovery { since: at(60), has_silent_gateways }, at(now));
+            let plan = known.plan(Recovery { since: at(60), had_silent_gateways_at: at(silent_at) }, at(now));
             [plan.reads.len(), plan.submissions.len(), plan.dropped.len()]
         };
-        assert_eq!(counts(None, 59, false, 61), [1, 0, 0]);
-        assert_eq!(counts(Some(true), 61, false, 84), [0, 0, 0]);
-        assert_eq!(counts(Some(true), 61, false, 85), [0, 1, 0]);
-        assert_eq!(counts(Some(true), 61, true, 85), [0, 0, 0]);
-        assert_eq!(counts(Some(false), 75, false, 85), [0, 0, 0]);
-        assert_eq!(counts(None, 90, false, 90), [0, 0, 1]);
+        assert_eq!(counts(None, 59, 0, 61), [1, 0, 0]);
+        assert_eq!(counts(Some(true), 61, 0, 84), [0, 0, 0]);
+        assert_eq!(counts(Some(true), 61, 0, 85), [1, 0, 0]);
+        assert_eq!(counts(Some(true), 85, 0, 85), [0, 1, 0]);
+        assert_eq!(counts(Some(true), 85, 80, 85), [0, 0, 0]);
+        assert_eq!(counts(Some(false), 75, 0, 85), [0, 0, 0]);
+        assert_eq!(counts(None, 90, 0, 90), [0, 0, 1]);
     }
 }

@@ -6,7 +6,7 @@
 use crate::availability::Phase;
 use crate::freshness::Origin;
 use crate::last_known::{LastKnown, Saved, Weigh};
-use crate::overlay::Overlay;
+use crate::overlay::{Overlay, Removal};
 use nacos_rules::naming::{Instance, ServiceName, ServiceView};
 use nacos_rules::selector::ConsumerLabels;
 use serde::{Deserialize, Serialize};
@@ -47,7 +47,7 @@ impl Weigh for Vec<ServiceName> {
     }
 }
 
-/// A registry's part of the cache file. It omits the overlay, because clients register again after a restart.
+/// A registry's part of the cache file.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SavedNaming {
     /// Only release 0.4.0 reads it.
@@ -56,6 +56,8 @@ pub struct SavedNaming {
     pub views: Vec<Saved<ServiceName, ServiceView>>,
     pub lists: Vec<Saved<String, Vec<ServiceName>>>,
     pub labels: Vec<Saved<(String, String), ConsumerLabels>>,
+    #[serde(default)]
+    pub removals: Vec<Removal>,
 }
 
 /// Everything that the gateway knows about one registry.
@@ -115,7 +117,7 @@ impl<Sender> Known<Sender> {
     /// Returns a number that increases whenever there is something new to save.
     #[must_use]
     pub fn revision(&self) -> u64 {
-        self.views.revision() + self.lists.revision() + self.labels.revision()
+        self.views.revision() + self.lists.revision() + self.labels.revision() + self.overlay.revision()
     }
 
     /// Advances a service's timestamp, after a change that the registry did not make.

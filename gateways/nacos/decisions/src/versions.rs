@@ -60,6 +60,15 @@ impl Versions {
         self.select(wanted).filter(|found| found.is_some() || !is_doubtful)
     }
 
+    /// Whether to store what a replica that may be behind has read, provided that its log index is no lower. Equal versions
+    /// would only lose their completeness.
+    #[must_use]
+    pub fn is_improved_by(&self, read: &[Version]) -> bool {
+        !self.is_complete
+            || self.all.len() != read.len()
+            || read.iter().any(|version| !self.all.contains(version))
+    }
+
     /// Returns a copy that agrees with the plugin's answer `found`.
     pub fn corrected(&self, wanted: Wanted<'_>, found: Option<&Version>) -> Self {
         let rank = found.map(|(head, _)| precedence(head));
@@ -84,6 +93,13 @@ mod tests {
             "created_ms": 0, "modified_ms": 0, "revision": revision,
         });
         (Head { gray, ..serde_json::from_value(head).unwrap() }, String::new())
+    }
+
+    #[test]
+    fn complete_copy_yields_only_to_other_versions() {
+        let cached = Versions { all: vec![version(1, None)], is_complete: true };
+        let read = [vec![version(1, None)], vec![version(2, None)], Vec::new()];
+        assert_eq!(read.map(|read| cached.is_improved_by(&read)), [false, true, true]);
     }
 
     #[test]

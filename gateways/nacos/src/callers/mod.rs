@@ -3,6 +3,7 @@
 //! acts with its own token.
 
 mod secret;
+mod suspects;
 
 pub(crate) use secret::Secret;
 
@@ -20,6 +21,7 @@ use quorate_nacos_decisions::verified::Verified;
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
+use suspects::{ReportingLink, Suspects};
 use tokio::sync::Notify;
 
 /// How often cached tokens are revalidated. As on a node, a revoked token must lose its open connections
@@ -60,6 +62,7 @@ pub(crate) struct Callers {
     anonymous: Arc<Identity>,
     by_token: Guarded<BTreeMap<SecretDigest, Arc<Identity>>>,
     trust: Guarded<Trust>,
+    suspects: Suspects,
     /// Notified when the cache file must be saved at once, because it grants too much.
     pub(crate) trust_withdrawn: Notify,
     /// The cluster counts as unavailable while all of these groups are.
@@ -93,6 +96,7 @@ impl Callers {
             anonymous,
             by_token: Guarded::default(),
             trust: Guarded::default(),
+            suspects: Suspects::default(),
             trust_withdrawn: Notify::new(),
             groups: Vec::new(),
         })
@@ -166,6 +170,7 @@ impl Callers {
                 return Err(failure.into());
             }
         };
+        let link = Arc::new(ReportingLink { link, digest, suspects: self.suspects.clone() });
         Ok(self.by_token.lock().entry(digest).or_insert(Identity::new(link, token)).clone())
     }
 
@@ -272,11 +277,25 @@ impl Callers {
                 .groups
                 .iter()
                 .any(|group| group.phase() == Phase::Available && group.watermark.lock().is_established());
+            let all = self.by_token.lock().clone();
             tokio::join!(
                 self.revalidate_anonymous(connections, may_forget),
-                self.revalidate_tokens(connections, may_forget)
+                self.revalidate_tokens(all, connections, may_forget)
             );
-            self.environment.sleep_until(next_round).await;
+            let pause = || next_round.checked_sub(self.environment.now());
+            let has_suspects = || self.suspects.wait_until(|suspects| !suspects.is_empty());
+            while let Some(pause) = pause()
+                && self.environment.timeout(pause, has_suspects()).await.is_some()
+            {
+                let mut suspects = BTreeMap::new();
+                self.suspects.update(|digests| {
+                    let by_token = self.by_token.lock();
+                    let identity = |digest| Some((digest, by_token.get(&digest)?.clone()));
+                    suspects.extend(std::mem::take(digests).into_iter().filter_map(identity));
+                    false
+                });
+                self.revalidate_tokens(suspects, connections, false).await;
+            }
         }
     }
 
@@ -295,8 +314,12 @@ impl Callers {
         }
     }
 
-    async fn revalidate_tokens(&self, connections: &Connections, may_forget: bool) {
-        let cached = self.by_token.lock().clone();
+    async fn revalidate_tokens(
+        &self,
+        cached: BTreeMap<SecretDigest, Arc<Identity>>,
+        connections: &Connections,
+        may_forget: bool,
+    ) {
         let mut is_reachable = true;
         for (digest, identity) in cached {
             // One timeout per round, so that expiry is noticed in time without a node.

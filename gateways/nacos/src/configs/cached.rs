@@ -101,10 +101,7 @@ impl Configs {
             all.extend(parse_version(&reply)?);
         }
         let is_complete = !origin.is_behind();
-        // A replica that is behind cannot improve on a copy that was kept current, unless that has no content.
-        let improves =
-            |cached: &Arc<Versions>| !cached.is_complete || (cached.all.is_empty() && !all.is_empty());
-        if is_complete || self.cache.lock().peek(config).is_none_or(improves) {
+        if is_complete || self.cache.lock().peek(config).is_none_or(|cached| cached.is_improved_by(&all)) {
             self.store(config, Versions { all, is_complete }, origin);
             if read != Read::Current {
                 self.refresh_due.lock().insert(config.clone());

@@ -99,14 +99,15 @@ impl Naming {
 
     pub(crate) fn save(&self) -> SavedNaming {
         let (changed_index, addresses) = (self.group.watermark.lock().index(), self.addresses());
-        let floor = self.group.floor();
-        let Known { views, lists, labels, .. } = &*self.known.lock();
+        let (floor, lease) = (self.group.floor(), self.gateway_name());
+        let Known { views, lists, labels, overlay } = &*self.known.lock();
         SavedNaming {
             changed_index,
             addresses,
             views: views.save(floor),
             lists: lists.save(floor),
             labels: labels.save(floor),
+            removals: overlay.removals(&lease),
         }
     }
 
@@ -116,6 +117,12 @@ impl Naming {
         known.views.restore(saved.views);
         known.lists.restore(saved.lists);
         known.labels.restore(saved.labels);
+        for removal in saved.removals {
+            known.overlay.restore(
+                removal,
+                Sender { writer: self.gateway_identity.writer(&self.group.name), connection: None },
+            );
+        }
     }
 
     /// Replaces the instances that a client publishes for `service`.

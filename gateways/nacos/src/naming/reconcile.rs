@@ -101,6 +101,9 @@ impl Naming {
                 Answer::Refused(refused)
                     if refused.reason == nacos_rules::naming::Refusal::UnknownGateway =>
                 {
+                    if matches!(owner, Owner::Former(..)) {
+                        return Ok(Answer::Done);
+                    }
                     self.wait_for_new_lease(&name).await?;
                 }
                 answer => return checked(answer),
@@ -147,13 +150,14 @@ impl Naming {
 
     /// Submits the deferred changes whenever the registry is available. Never returns.
     pub(super) async fn reconcile(self: &Arc<Self>) {
+        let mut had_silent_gateways_at = Duration::ZERO;
         loop {
             self.group.wait_until(|phase| phase == Phase::Available).await;
             let now = self.group.now();
-            let recovery = Recovery {
-                since: self.group.available_since(),
-                has_silent_gateways: self.peers.lock().has_silent(now),
-            };
+            if self.peers.lock().has_silent(now) {
+                had_silent_gateways_at = now;
+            }
+            let recovery = Recovery { since: self.group.available_since(), had_silent_gateways_at };
             let Plan { submissions, dropped: mut answered, reads } = self.known.lock().plan(recovery, now);
             let submit = |(service, owner, entry): (_, _, Entry<Sender>)| {
                 let naming = self.clone();

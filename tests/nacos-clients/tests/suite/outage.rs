@@ -111,6 +111,8 @@ async fn discovery_survives_lost_quorum_and_gateway_restart_and_is_reconciled() 
         "POST /v1/cs/configs?dataId=app&content=stable -> 200 true
          POST /v1/cs/configs?dataId=app&content=canary&tag=blue -> 200 true
          GET /v1/cs/configs?dataId=app -> 200 stable
+         POST /v1/ns/instance?serviceName=gone&ip=127.0.0.1&port=1&metadata=preserved.ip.delete.timeout=3600000 -> 200 ok
+         GET /v1/ns/instance/list?serviceName=gone -> 200 127.0.0.1
          POST /v1/cs/configs?dataId=unread&content=replicated -> 200 true",
     );
 
@@ -129,6 +131,7 @@ async fn discovery_survives_lost_quorum_and_gateway_restart_and_is_reconciled() 
     drop(leaving);
     wait_for_push(&mut remote, &mut remote_newest, &[]).await;
 
+    run(&ada, "DELETE /v1/ns/instance?serviceName=gone&ip=127.0.0.1&port=1 -> 200 ok");
     deployment.cluster.node_mut(3).kill();
     deployment.stop_gateway(0);
     let saved = fs::read_to_string(Path::new(&cache).join("snapshot")).expect("the cache file");
@@ -145,6 +148,7 @@ async fn discovery_survives_lost_quorum_and_gateway_restart_and_is_reconciled() 
         "GET /v1/cs/configs?dataId=app -> 200 stable
          GET /v1/cs/configs?dataId=app&tag=blue -> 200 canary
          GET /v1/cs/configs?dataId=unread -> 200 replicated
+         GET /v1/ns/instance/list?serviceName=gone -> 200 \"hosts\":[]
          GET /v1/cs/configs?dataId=unknown -> 503 no copy
          GET /v1/ns/instance/list?serviceName=unknown -> 503 no copy
          POST /v1/cs/configs?dataId=app&content=refused -> 503 nothing was changed
