@@ -10,9 +10,10 @@ const HOUR = 9;
 moment.tz.zone(ZONE);
 
 function nextRun(afterMs: number): Date {
-  const run = moment.tz(afterMs, ZONE).set({ hour: HOUR, minute: 0, second: 0, millisecond: 0 });
-  // A calendar day has 23 or 25 hours when the clocks change.
-  return (run.valueOf() > afterMs ? run : run.add(1, "day")).toDate();
+  // A calendar day has 23 or 25 hours when the clocks change, and may lack the hour.
+  const inDays = (days: number): Date =>
+    moment.tz(afterMs, ZONE).add(days, "day").set({ hour: HOUR, minute: 0, second: 0, millisecond: 0 }).toDate();
+  return inDays(0).getTime() > afterMs ? inDays(0) : inDays(1);
 }
 
 export const daily = machine({ events: { opened: { day: z.string() } } })

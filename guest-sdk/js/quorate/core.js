@@ -247,6 +247,8 @@ export function failure(thrown, failed = rejectionBytes) {
     for (const line of report.split("\n")) if (line.trim()) log("error", line);
     prefix = "caused by: ";
     const causes = error instanceof Error ? [error.cause].concat(error instanceof AggregateError ? error.errors : []) : [];
+    // `using` throws this if a disposal fails too.
+    if (error?.name === "SuppressedError") causes.push(error.suppressed, error.error);
     for (const cause of causes) if (cause !== undefined && errors.size < ERRORS_LOGGED_MAX) errors.add(cause);
   }
   // The engine converts text, bytes and errors to the error of a result. A number traps.

@@ -56,3 +56,10 @@ test("a move fails rather than overwrite a row", () => {
 test("converting a table whose key has changed names the remedy", () => {
   assert.throws(() => upgrade((ctx) => ctx.convert("seats", Seat, (row) => row)), /key of.*ctx\.move\(\)/);
 });
+
+test("a conversion that fails names its row", () => {
+  const collide = machine({ stateVersion: 1, tables: { seats: old } }).migrate({ from: 0 }, (ctx) =>
+    ctx.convert("seats", Seat, () => ({ code: "same" })),
+  );
+  assert.throws(() => filled().upgrade(collide), /row 1 under the routing key "a"/);
+});

@@ -49,7 +49,12 @@ impl Marks {
         let exponent: i32 = exponent.parse().map_err(|_| NOT_A_NUMBER)?;
         // A mantissa has no groups of digits.
         let decimal = self.decimal.or(mantissa.chars().find(|mark| ['.', ','].contains(mark)));
-        Ok(format!("{}e{exponent}", Self { decimal, ..self }.exact(mantissa)?))
+        let json = format!("{}e{exponent}", Self { decimal, ..self }.exact(mantissa)?);
+        if json.parse().is_ok_and(f64::is_finite) {
+            Ok(json)
+        } else {
+            Err("which is beyond the range of a float")
+        }
     }
 
     pub(crate) fn decimal_mark(self, digits: &str) -> Result<Option<char>, &'static str> {

@@ -54,7 +54,15 @@ export function migrationContext(plugin: Plugin, host: Host) {
     for (const routingKey of routingKeys()) {
       const source = new TableAccess(oldTable, host, scope(routingKey));
       const target = access(table, host, states, scope(routingKey));
-      for (const { key, value } of source.entries()) target.put(key, change(value, key, routingKey));
+      for (const { key, value } of source.entries()) {
+        try {
+          target.put(key, change(value, key, routingKey));
+        } catch (error) {
+          const under = routingKey && ` under the routing key ${JSON.stringify(routingKey)}`;
+          if (error instanceof Error) error.message += ` (row ${table.keys.show(table.keys.encode(key))}${under})`;
+          throw error;
+        }
+      }
     }
   }
 

@@ -120,7 +120,7 @@ fn numbers_are_exact_or_refused() {
         (&flat(), ",", "big", "9007199254740993", r#""9007199254740993""#),
         (&flat(), ",", "big", "9.0072E+15", "may have lost digits"),
         (&flat(), ";", "weight", "1,500E-03", "0.0015"),
-        (&flat(), ",", "weight", "1e999", "number out of range"),
+        (&flat(), ",", "weight", "1e999", "beyond the range of a float"),
         (&flat(), ",", "status", " Open", r#""open""#),
         (&flat(), ",", "status", "lost", r#"line 2, status: is "lost", which is none of open, closed"#),
         (&flat(), ",", "tags", r#"{"a": 1}"#, r#"{"a":1}"#),

@@ -25,8 +25,9 @@ const KEY_CHARS_MAX: usize = 100;
 const UNKNOWN_FIELDS_MAX: usize = 1_000;
 /// The number of further fields that a problem names.
 const LISTED_FIELDS_MAX: usize = 20;
-const FOREIGN_ROW: &str = "has the routing key of another range, to which no upgrade can move it; export it, and \
-    import it with the new key";
+const FOREIGN_ROW: &str = "has the routing key of another range, to which no upgrade can move it; if the \
+    migration, which runs in every range, has written it, write it in a command instead, and otherwise export it, and import it \
+    with the new key";
 
 /// What a new version would do with some stored rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -210,7 +210,8 @@ export default machine({ tables: { counters: table(z.string(), z.int()) } })
   .command("crash", {}, () => explode())
   .command("chatter", {}, () => {
     for (let line = 0; line < 100; line++) console.log(line);
-    throw new Error(`offset ${performance.now() - Date.now()}`, { cause: new AggregateError([new RangeError("inner")]) });
+    const disposal = Object.assign(new Error(), { name: "SuppressedError", suppressed: new RangeError("inner") });
+    throw new Error(`offset ${performance.now() - Date.now()}`, { cause: new AggregateError([disposal]) });
   })
   .command("recurse", {}, () => void deeper(0))
   .command("hoard", {}, () => void new ArrayBuffer(1 << 30)) // hoard
