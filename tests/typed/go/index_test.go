@@ -234,7 +234,7 @@ func TestMigrationsMaintainIndexes(t *testing.T) {
 	h := unindexed(t, 600, func(id int) order { return coded(fmt.Sprint("old", id)) })
 	before := storedPairs(h, "\xfe")
 	colliding, _ := version(func(int) string { return "same" })
-	mentions(t, h.Upgrade(colliding), "byNewCode", "same values")
+	mentions(t, h.Upgrade(colliding), "byNewCode", "same values", "under the routing key")
 	equal(t, storedPairs(h, "\xfe"), before)
 
 	next, index := version(func(id int) string { return fmt.Sprint("new", id) })

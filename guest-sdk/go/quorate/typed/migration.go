@@ -82,7 +82,9 @@ func Convert[K comparable, Old, V any](m *Migration, table Table[K, V], convert 
 	stored := Range[K, Old]{table: table.table, end: beyond}
 	for route := range m.Routes() {
 		for key, old := range stored.All(route) {
-			table.Put(route, key, convert(key, old))
+			if err := table.TryPut(route, key, convert(key, old)); err != nil {
+				m.indexes().abortOn(fmt.Errorf("%w (row %v under the routing key %q)", err, key, route.RoutingKey()))
+			}
 		}
 	}
 }
