@@ -123,7 +123,7 @@ limits! {
     events_per_command_max: 0, 256, 65_536;
     /// Size of one log line; longer lines are truncated.
     log_line_bytes_max: 0, 4 * KIB, 64 * KIB;
-    /// Log lines per call; further lines are dropped.
+    /// Log lines per call; further lines are dropped, but a trap quotes the last errors.
     log_lines_per_command_max: 0, 64, 4_096;
     /// Size of one store key.
     key_bytes_max: 1, 4 * KIB, 64 * KIB;
