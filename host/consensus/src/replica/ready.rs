@@ -8,7 +8,7 @@ use crate::{
     message::to_wire,
     peers::Peers,
 };
-use quorate_types::ReplicaId;
+use quorate_types::{GroupId, ReplicaId};
 use raft::{
     SnapshotStatus,
     eraftpb::{Entry, Message, MessageType},
@@ -309,11 +309,11 @@ impl Replica {
         // thus does not prevent this replica from campaigning.
         self.raw_node.advance_apply_to(self.apply_progress.dispatched);
         self.raw_node.mut_store().set_dispatched(self.apply_progress.dispatched);
-        if changes_members {
+        if changes_members || self.group == GroupId::CATALOG {
             // The commit index is normally persisted lazily and relearned from a leader. But a voter that
             // forgot a membership change would wait for the votes of replicas that may have been destroyed.
             // This includes a voter that has recovered its group, although its configuration does not change
-            // here.
+            // here. And a node that restarts without a quorum must still know its newest groups.
             let (sequence, hard_state) =
                 self.disk.start_hard_state_write(hard_state(&self.raw_node.raft.hard_state()));
             let (restored, entries, hard_state) = (None, Vec::new(), Some(hard_state));

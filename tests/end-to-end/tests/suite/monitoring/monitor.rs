@@ -245,7 +245,7 @@ async fn missing_gateway_is_reported_when_a_group_with_leases_receives_no_comman
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_keeps_its_time_when_a_restart_replays_it() {
+async fn node_that_restarts_alone_knows_its_newest_group_and_the_time_of_its_trap() {
     let mut cluster = Cluster::start().await;
     cluster.upload("faulty").await;
     json(&cluster, "group create test/loud --plugin test/faulty@1 --nodes 1");
@@ -259,7 +259,8 @@ async fn trap_keeps_its_time_when_a_restart_replays_it() {
         .await
     };
     let first = time(&cluster).await;
-    cluster.node_mut(1).kill();
+    // Without a quorum, the node must remember by itself that the catalog's last entry created the group.
+    (1..=3).for_each(|node| cluster.node_mut(node).kill());
     cluster.node_mut(1).start();
     assert_eq!(time(&cluster).await, first);
 }
