@@ -377,9 +377,6 @@ pub enum Answer {
         /// The names of all gateways that hold a lease.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         gateways: Vec<String>,
-        /// The plugin's version, or 0 before version 4.
-        #[serde(default)]
-        version: u32,
     },
     /// A timed operation came after its deadline, and changed nothing.
     Overdue,

@@ -7,7 +7,6 @@ use crate::keys;
 use crate::record::{Lease, OwnedAddresses, parse, read, to_json};
 use crate::registry::Registry;
 use nacos_rules::naming::{Answer, Refusal, Refused, check_gateway_name};
-use nacos_rules::version::VERSION;
 use quorate_guest::{Pair, StoreView};
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
@@ -113,7 +112,7 @@ impl Registry<'_> {
         self.expire_gateways();
         self.clean_up_expired_owners();
         let gateways = self.leases().into_iter().map(|(name, _)| name).collect();
-        Ok(Answer::Alive { known, unknown: unknown.into_iter().collect(), gateways, version: VERSION })
+        Ok(Answer::Alive { known, unknown: unknown.into_iter().collect(), gateways })
     }
 
     pub(crate) fn advertise(&mut self, gateway: &str, address: String) -> Result<(), Refused> {

@@ -7,7 +7,8 @@ use super::Naming;
 use crate::connections::Connection;
 use crate::refusal::{Refusal, RefusalKind};
 use crate::upstream::Writer;
-use nacos_rules::naming::{Answer, Operation};
+use nacos_rules::naming::{Answer, Operation, Query};
+use nacos_rules::version::TIMED_VERSION;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -73,6 +74,14 @@ impl Naming {
             }
         }
         self.send(writer, operation, client).await
+    }
+
+    /// Asks a plugin that has refused a timed operation whether it has been upgraded since.
+    pub(super) async fn notice_upgrade(&self) {
+        if !self.takes_times.load(Ordering::Relaxed) {
+            let version = self.query::<u32>(&self.gateway_identity, &Query::Version).await;
+            self.takes_times.store(version.is_ok_and(|version| version >= TIMED_VERSION), Ordering::Relaxed);
+        }
     }
 }
 

@@ -7,11 +7,9 @@ use crate::log_throttle::LogThrottle;
 use crate::refusal::{Refusal, RefusalKind};
 use crate::upstream::{AnswerReceiver, Writer};
 use nacos_rules::naming::{Answer, Instance, Operation, ServiceName};
-use nacos_rules::version::TIMED_VERSION;
 use quorate_nacos_decisions::heartbeats::{Heartbeats, KEEP_ALIVE_INTERVAL};
 use quorate_nacos_decisions::network::Network;
 use quorate_nacos_decisions::peers::lease_name;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The delay before another attempt to acquire a lease.
@@ -62,10 +60,10 @@ impl Naming {
         let alive = Operation::Alive { gateway, first: false, heard: report.ranges() };
         match self.send_timed(writer, &alive, None, self.group.environment.unix_ms()).await.and_then(checked)
         {
-            Ok(Answer::Alive { known, unknown, version, .. }) => {
+            Ok(Answer::Alive { known, unknown, .. }) => {
                 self.heartbeats.lock().prune(&unknown, self.group.now());
-                self.takes_times.store(version >= TIMED_VERSION, Ordering::Relaxed);
                 self.lease_state.update(LeaseState::record_success);
+                self.notice_upgrade().await;
                 known
             }
             Ok(_) => {
@@ -91,11 +89,7 @@ impl Naming {
         let name = lease_name(&self.group.environment.random_id(), networks);
         let alive = Operation::Alive { gateway: name.clone(), first: true, heard: String::new() };
         let (mut last_refusal, mut log_throttle) = (None, LogThrottle::default());
-        let answer = loop {
-            let refusal = match self.send_checked(writer, &alive).await {
-                Ok(answer) => break answer,
-                Err(refusal) => refusal,
-            };
+        while let Err(refusal) = self.send_checked(writer, &alive).await {
             let is_new = last_refusal.replace(refusal.kind) != Some(refusal.kind);
             if log_throttle.should_log() || is_new {
                 tracing::warn!(
@@ -111,9 +105,7 @@ impl Naming {
                 true
             });
             self.group.sleep(delay).await;
-        };
-        self.takes_times
-            .store(matches!(answer, Answer::Alive { version: TIMED_VERSION.., .. }), Ordering::Relaxed);
+        }
         if last_refusal.is_some() {
             tracing::info!(group = self.group.name, "instance registration is available on this gateway");
         }

@@ -49,7 +49,7 @@ async fn assert_grants_hold_without_a_gateway(deployment: &Deployment, token: &s
         (r#"query nacos/naming {"changes":{"since":0}}"#, "FORBIDDEN"),
         (r#"submit nacos/config --once {"remove":{"config":{"namespace":"dev","data_id":"a"}}}"#, "done"),
         (r#"submit nacos/config {"remove":{"config":{"namespace":"prod","data_id":"a"}}}"#, "FORBIDDEN"),
-        (r#"query nacos/private "namespaces""#, "only the existing groups of the Nacos gateway"),
+        (r#"query nacos/private "namespaces""#, "only existing groups that enforce them"),
         ("watch nacos/config", DENIED),
         ("table list nacos/config", DENIED),
     ] {
