@@ -8,6 +8,10 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+/// The parameters of an HTTP instance that stays healthy without heartbeats, however long a test takes.
+const PATIENT: &str =
+    "ip=127.0.0.1&metadata=preserved.ip.delete.timeout=3600000,preserved.heart.beat.timeout=3600000";
+
 /// Repeats a request until its response contains `expected`.
 async fn wait_for_response(port: u16, method: &str, path: &str, expected: &str) {
     let found = wait::until(expected, WAIT_TIMEOUT, async || {
@@ -106,13 +110,15 @@ async fn discovery_survives_lost_quorum_and_gateway_restart_and_is_reconciled() 
     let mut remote_newest = remote.subscribe("orders").await["lastRefTime"].as_u64();
     connect(port, &ada).await.wait_for_ports("orders", &[80]).await;
     run(&team, "GET /v1/cs/configs?dataId=app&tenant=dev -> 404 not exist");
+    let pair =
+        |method, port| format!("{method} /v1/ns/instance?serviceName=pair&{PATIENT}&port={port} -> 200 ok");
+    [1, 2].into_iter().for_each(|port| run(&ada, &pair("POST", port)));
+    connect(port, &ada).await.wait_for_ports("pair", &[1, 2]).await;
     run(
         &ada,
         "POST /v1/cs/configs?dataId=app&content=stable -> 200 true
          POST /v1/cs/configs?dataId=app&content=canary&tag=blue -> 200 true
          GET /v1/cs/configs?dataId=app -> 200 stable
-         POST /v1/ns/instance?serviceName=gone&ip=127.0.0.1&port=1&metadata=preserved.ip.delete.timeout=3600000 -> 200 ok
-         GET /v1/ns/instance/list?serviceName=gone -> 200 127.0.0.1
          POST /v1/cs/configs?dataId=unread&content=replicated -> 200 true",
     );
 
@@ -131,7 +137,7 @@ async fn discovery_survives_lost_quorum_and_gateway_restart_and_is_reconciled() 
     drop(leaving);
     wait_for_push(&mut remote, &mut remote_newest, &[]).await;
 
-    run(&ada, "DELETE /v1/ns/instance?serviceName=gone&ip=127.0.0.1&port=1 -> 200 ok");
+    run(&ada, &pair("DELETE", 1));
     deployment.cluster.node_mut(3).kill();
     deployment.stop_gateway(0);
     let saved = fs::read_to_string(Path::new(&cache).join("snapshot")).expect("the cache file");
@@ -139,16 +145,16 @@ async fn discovery_survives_lost_quorum_and_gateway_restart_and_is_reconciled() 
     deployment.restart_gateway(0).await;
     assert_only_verified_permissions_apply();
     let (mut local, provider) = (connect(port, &ada).await, connect(port, &ada).await);
+    assert_eq!(local.query_ports("pair").await, [2], "the deregistration survives the restart");
     let cached = local.subscribe("orders").await;
     assert_eq!(ports(&cached), [80]);
     let mut newest = cached["lastRefTime"].as_u64();
     provider.register("orders", 81).await;
-    let instance = "serviceName=orders&ip=127.0.0.1&metadata=preserved.ip.delete.timeout=3600000&port";
+    let instance = format!("serviceName=orders&{PATIENT}&port");
     let script = format!(
         "GET /v1/cs/configs?dataId=app -> 200 stable
          GET /v1/cs/configs?dataId=app&tag=blue -> 200 canary
          GET /v1/cs/configs?dataId=unread -> 200 replicated
-         GET /v1/ns/instance/list?serviceName=gone -> 200 \"hosts\":[]
          GET /v1/cs/configs?dataId=unknown -> 503 no copy
          GET /v1/ns/instance/list?serviceName=unknown -> 503 no copy
          POST /v1/cs/configs?dataId=app&content=refused -> 503 nothing was changed

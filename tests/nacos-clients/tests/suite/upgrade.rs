@@ -105,7 +105,7 @@ async fn plugins_of_release_0_4_serve_namespace_tokens_before_and_after_their_up
     };
     let mut checks = Checks::new(deployment.port(0));
     let script = "POST /v1/cs/configs?dataId=app&content=a -> 200 true
-        GET /v1/cs/configs?dataId=app&tenant=dev -> 403 permission
+        GET /v1/cs/configs?dataId=app&tenant=dev -> 403 may not read
         POST /v1/ns/instance?serviceName=web&ip=::1&port=1 -> 200 ok
         DELETE /v1/ns/instance?serviceName=web&ip=::1&port=1 -> 200 ok";
     let script = script.replace(" -> ", &format!("&accessToken={team} -> "));
