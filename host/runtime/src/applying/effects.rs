@@ -198,7 +198,7 @@ impl ApplyWorker {
             notices::log_command_traps(&self.shared, &applied.result);
         }
         if let EntryBody::Commands { commands, time_ms, .. } = &applied.entry.body {
-            notices::log_failed_answers(&self.shared, commands, &applied.result);
+            notices::log_failed_answers(&self.shared, *time_ms, commands, &applied.result);
             // Successful messages take no lock.
             let answers = logged_answers(commands, &applied.result.commands);
             for answer in answers.filter(|answer| FailedMessages::OUTCOMES.contains(&answer.kind())) {

@@ -92,14 +92,19 @@ pub(super) fn log_command_traps(shared: &ReplicaShared, result: &EntryResult) {
 }
 
 /// Adds the errors that `answered` returned to the plugin's log, because no client receives them.
-pub(super) fn log_failed_answers(shared: &ReplicaShared, commands: &[Command], result: &EntryResult) {
+pub(super) fn log_failed_answers(
+    shared: &ReplicaShared,
+    time_ms: u64,
+    commands: &[Command],
+    result: &EntryResult,
+) {
     for (command, call) in commands.iter().zip(&result.commands) {
         if let (Some(MessageAction::Answer(_)), Outcome::Rejection(error)) =
             (command.message_action(), &call.outcome)
         {
             let error = String::from_utf8_lossy(&error[..error.len().min(ERROR_BYTES_MAX)]);
             let line = LogLine { level: LogLevel::Warn, message: format!("`answered` failed: {error}") };
-            shared.log.write_lines(result.index, None, &[line], None);
+            shared.log.write_lines(result.index, Some(time_ms), &[line], None);
         }
     }
 }
