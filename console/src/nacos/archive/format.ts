@@ -156,7 +156,7 @@ function unwrap(files: Map<string, Uint8Array>): Map<string, Uint8Array> {
     files.has(directory + METADATA) || files.has(directory + LEGACY_METADATA);
   if (!root || hasMetadata("") || !paths.every((path) => path.startsWith(root))) return files;
   // Without a metadata file, the majority decides, so that one stray file does not turn a group into a wrapper.
-  const voters = paths.filter((path) => !/\/(\.git|README)/.test(path));
+  const voters = paths.filter((path) => !/^[^/]*\/(\.git(ignore|attributes)|README(\.md|\.txt)?)$/.test(path));
   const nested = voters.filter((path) => path.split("/").length > 2);
   if (!hasMetadata(root) && nested.length <= voters.length / 2) return files;
   // A file beside the directory gets a path that is refused.

@@ -91,7 +91,10 @@ fn enclosing_directory(files: &Files) -> Option<&str> {
     let paths = || files.keys().filter(|path| path.contains('/') && !path.starts_with('/'));
     let root = paths().next()?.split_inclusive('/').next()?;
     // Without metadata, the majority decides, so that one stray file does not turn a group into a wrapper.
-    let voters = paths().filter(|path| !path.contains("/.git") && !path.contains("/README"));
+    let voters = paths().filter(|path| {
+        let name = path.strip_prefix(root).unwrap_or(path);
+        !matches!(name, ".gitignore" | ".gitattributes" | "README" | "README.md" | "README.txt")
+    });
     let (nested, flat): (Vec<_>, Vec<_>) = voters.partition(|path| path.matches('/').count() > 1);
     let encloses = has_metadata(root) || nested.len() > flat.len();
     (encloses && !has_metadata("") && paths().all(|path| path.starts_with(root))).then_some(root)
