@@ -62,6 +62,9 @@ pub(crate) trait Link: Debug + Send + Sync {
     /// Opens a stream of the group's change events.
     async fn watch(&self, group: &str) -> Result<Box<dyn Events>, Failure>;
 
+    /// Returns the group's ID and epoch, which increase when it is restored or recovered. A node's answer can lag.
+    async fn incarnation(&self, group: &str, timeout: Duration) -> Result<(u64, u64), Failure>;
+
     /// Asks any node to describe the token. Returns `None` if the caller is served without one.
     async fn caller(&self, timeout: Option<Duration>) -> Result<Option<Token>, Failure>;
 }

@@ -162,7 +162,8 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
     if let Some(dns) = dns {
         tasks.spawn(dns.serve(gateway.clone()));
     }
-    let saving = cache.clone().map(|cache| tokio::spawn(cache.keep_saving(gateway.clone())));
+    let stopped = CancellationToken::new();
+    let saving = cache.clone().map(|cache| tokio::spawn(cache.keep_saving(gateway.clone(), stopped.clone())));
     let cleanup_gateway = gateway.clone();
     tasks.spawn(async move { cleanup_gateway.handle_disconnects(disconnect_receiver).await });
     let (stopping, delay) = (gateway.stopping.clone(), Duration::from_secs(arguments.shutdown_delay));
@@ -187,6 +188,7 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
     };
     gateway.stopping.cancel();
     timeout(SHUTDOWN_TIMEOUT, http).await.ok();
+    stopped.cancel();
     if let Some(saving) = saving {
         saving.await.ok();
     }

@@ -135,10 +135,6 @@ impl<Key: Clone + Ord, Value: Weigh + PartialEq> LastKnown<Key, Value> {
             doubt = known.doubt.filter(|&(index, at)| {
                 !began_after(at) && (origin.may_lack_changes || origin.applied < index)
             });
-            // The replica may be between a removal and a later addition, neither of which contradicted the entry.
-            if origin.is_behind() && value != known.value {
-                doubt = doubt.or(Some((0, now)));
-            }
             has_changed = doubt != known.doubt || value != known.value;
             self.bytes -= known.bytes;
             last_use = known.last_use;

@@ -81,6 +81,8 @@ pub struct Removal {
     service: ServiceName,
     owner: Owner,
     withdrawn: BTreeSet<Address>,
+    /// The connection's other instances.
+    remaining: Vec<Instance>,
     accepted_ms: u64,
 }
 
@@ -120,11 +122,13 @@ impl<Sender> Overlay<Sender> {
         self.sequence
     }
 
-    /// Returns the changes that only remove instances. `lease` is the gateway's current name.
+    /// Returns the changes that remove instances. `lease` is the gateway's current name.
     pub fn removals(&self, lease: &str) -> Vec<Removal> {
         let removal = |(service, owner, entry): (&ServiceName, &Owner, &Entry<Sender>)| {
+            let remaining = entry.change.instances();
+            let kept = BTreeSet::from_iter(remaining.iter().map(Instance::address));
             let withdrawn = match &entry.change {
-                Change::Publish { instances, withdrawn } if instances.is_empty() => withdrawn.clone(),
+                Change::Publish { withdrawn, .. } if !withdrawn.is_subset(&kept) => withdrawn.clone(),
                 Change::Deregister => BTreeSet::new(),
                 _ => return None,
             };
@@ -132,15 +136,25 @@ impl<Sender> Overlay<Sender> {
                 Owner::Connection(id) => Owner::Former(lease.to_owned(), *id),
                 owner => owner.clone(),
             };
-            Some(Removal { service: service.clone(), owner, withdrawn, accepted_ms: entry.accepted_ms })
+            Some(Removal {
+                service: service.clone(),
+                owner,
+                withdrawn,
+                remaining: remaining.to_vec(),
+                accepted_ms: entry.accepted_ms,
+            })
         };
         self.entries().filter_map(removal).collect()
     }
 
-    pub fn restore(&mut self, Removal { service, owner, withdrawn, accepted_ms }: Removal, sender: Sender) {
+    pub fn restore(
+        &mut self,
+        Removal { service, owner, withdrawn, remaining, accepted_ms }: Removal,
+        sender: Sender,
+    ) {
         let change = match owner {
             Owner::Heartbeat(..) => Change::Deregister,
-            _ => Change::Publish { instances: Vec::new(), withdrawn },
+            _ => Change::Publish { instances: remaining, withdrawn },
         };
         // They fitted when they were saved.
         self.record(&service, owner, change, sender, accepted_ms).ok();
@@ -330,7 +344,7 @@ pub(crate) mod tests {
     #[test]
     fn only_removals_survive_a_restart_and_no_new_connection_replaces_them() {
         let (mut before, mut after, known) = (Overlay::default(), Overlay::default(), view(1, &[1, 2]));
-        before.record(&known.service, Owner::Connection(7), publish(&[], &[2]), (), 0).unwrap();
+        before.record(&known.service, Owner::Connection(7), publish(&[1], &[1, 2]), (), 0).unwrap();
         before.record(&known.service, Owner::Connection(8), publish(&[3], &[]), (), 0).unwrap();
         before.removals("old").into_iter().for_each(|removal| after.restore(removal, ()));
         after.record(&known.service, Owner::Connection(7), publish(&[4], &[]), (), 0).unwrap();

@@ -70,19 +70,17 @@ impl<Sender: Clone> Known<Sender> {
     }
 
     fn step(&self, service: &ServiceName, change: &Change, recovery: Recovery, now: Duration) -> Step {
-        let Change::Register {
-            instance,
-            timeouts: (unhealthy_s, _),
-            liveness: liveness @ (Liveness::Silent | Liveness::Expired),
-            ..
-        } = change
-        else {
+        if matches!(change, Change::Publish { .. } | Change::Register { liveness: Liveness::Heard, .. }) {
             return Step::Submit;
-        };
+        }
         let Some(view) =
             self.views.peek(service).filter(|_| self.views.stored_at(service) > Some(recovery.since))
         else {
             return Step::Read;
+        };
+        let Change::Register { instance, timeouts: (unhealthy_s, _), liveness, .. } = change else {
+            // A deregistration from the cache file can be so old that the service has changed its kind.
+            return if view.persistent { Step::Drop } else { Step::Submit };
         };
         let is_copy = |stored: &&Instance| {
             stored.number.is_some() && (&stored.ip, stored.port) == (&instance.ip, instance.port)
@@ -107,8 +105,8 @@ pub fn operation(gateway: String, service: ServiceName, owner: Owner, change: Ch
         (Owner::Connection(connection), Change::Publish { instances, .. }) => {
             Some(Operation::Publish { gateway, connection, service, instances })
         }
-        (Owner::Former(gateway, connection), _) => {
-            Some(Operation::Publish { gateway, connection, service, instances: Vec::new() })
+        (Owner::Former(gateway, connection), Change::Publish { instances, .. }) => {
+            Some(Operation::Publish { gateway, connection, service, instances })
         }
         (_, Change::Register { instance, timeouts: (unhealthy_after_s, gone_after_s), .. }) => {
             Some(Operation::Register {
@@ -129,6 +127,16 @@ mod tests {
     use super::*;
     use crate::freshness::Origin;
     use crate::overlay::tests::{register, view};
+
+    #[test]
+    fn deregistration_spares_a_service_that_has_become_persistent() {
+        let (mut known, mut view, now) = (Known::default(), view(0, &[1]), Duration::from_secs(1));
+        known.overlay.record(&view.service, register(1).0, Change::Deregister, (), 0).unwrap();
+        view.persistent = true;
+        known.store(view, Origin::default(), now);
+        let plan = known.plan(Recovery { since: Duration::ZERO, had_silent_gateways_at: now }, now);
+        assert_eq!((plan.submissions.len(), plan.dropped.len()), (0, 1));
+    }
 
     #[test]
     fn expired_registration_waits_for_the_verdict_of_the_registry() {

@@ -97,6 +97,24 @@ impl<Sender> Known<Sender> {
         true
     }
 
+    /// Stores a namespace's list. A replica that is behind only adds to it, because it may be between a service's removal
+    /// and its return.
+    pub fn store_list(
+        &mut self,
+        namespace: String,
+        mut names: Vec<ServiceName>,
+        origin: Origin,
+        now: Duration,
+    ) {
+        if let Some(cached) = self.lists.peek(&namespace).filter(|_| origin.is_behind()) {
+            names.extend(cached.iter().cloned());
+            names.sort_unstable();
+            names.dedup();
+        }
+        self.lists.store(namespace, Arc::new(names), origin, now);
+        self.lists.trim(|_| false);
+    }
+
     /// Records that a service has changed at `index`. Returns whether its view is cached.
     pub fn doubt(&mut self, service: &ServiceName, index: u64, now: Duration) -> bool {
         self.doubt_absence(service, index, now);
@@ -199,16 +217,17 @@ mod tests {
     }
 
     #[test]
-    fn replica_that_is_behind_cannot_shorten_a_list_but_its_names_are_known() {
-        let (mut known, service) = (Known::<()>::default(), view(0, &[]).service);
-        let other = ServiceName { name: "other".to_owned(), ..service.clone() };
-        for (applied, may_lack_changes, names) in
-            [(5, false, vec![other.clone(), service]), (9, true, vec![other.clone()])]
-        {
+    fn replica_that_is_behind_only_adds_to_a_list_whose_names_stay_known_in_doubt() {
+        let (mut known, now) = (Known::<()>::default(), Duration::ZERO);
+        let [a, b, c] =
+            ["a", "b", "c"].map(|name| ServiceName { name: name.to_owned(), ..view(0, &[]).service });
+        for (applied, may_lack_changes, name) in [(5, false, &b), (9, true, &a)] {
             let origin = Origin { applied, current_at: None, may_lack_changes };
-            known.lists.store("public".to_owned(), Arc::new(names), origin, Duration::ZERO);
+            known.store_list("public".to_owned(), vec![name.clone()], origin, now);
         }
-        assert_eq!((known.list(0, "public"), known.existing("public")), (None, vec![other]));
+        assert_eq!(known.list(0, "public"), Some(vec![a.clone(), b.clone()]));
+        known.doubt(&c, 12, now);
+        assert_eq!((known.list(0, "public"), known.existing("public")), (None, vec![a, b]));
     }
 
     #[test]

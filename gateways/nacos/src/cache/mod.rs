@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 use tokio::task::spawn_blocking;
+use tokio_util::sync::CancellationToken;
 
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -94,7 +95,7 @@ impl CacheDirectory {
         }
     }
 
-    pub(crate) async fn keep_saving(self: Arc<Self>, gateway: Arc<Gateway>) {
+    pub(crate) async fn keep_saving(self: Arc<Self>, gateway: Arc<Gateway>, stopped: CancellationToken) {
         let save = || {
             let (cache, gateway) = (self.clone(), gateway.clone());
             async move {
@@ -107,21 +108,22 @@ impl CacheDirectory {
                     .map_err(|error| format!("{}: {error}", path.display()))
             }
         };
-        save_changes(&gateway, save).await;
+        save_changes(&gateway, &stopped, save).await;
     }
 }
 
 /// Calls `save` if the cache has changed: periodically, when a token loses
-/// permissions, and a last time when the gateway stops.
+/// permissions, and a last time when the gateway has `stopped` acknowledging changes.
 pub(crate) async fn save_changes<F: Future<Output = Result<(), String>>>(
     gateway: &Gateway,
+    stopped: &CancellationToken,
     save: impl Fn() -> F,
 ) {
     let (mut saved, mut log_throttle, mut is_last) = (None, LogThrottle::default(), false);
     while !is_last {
         let due =
             gateway.callers.environment.timeout(SAVE_INTERVAL, gateway.callers.trust_withdrawn.notified());
-        is_last = gateway.stopping.run_until_cancelled(due).await.is_none();
+        is_last = stopped.run_until_cancelled(due).await.is_none();
         let partitions =
             gateway.partitions().map(|(naming, configs)| (naming.revision(), configs.revision()));
         let revision = Some((Vec::from_iter(partitions), gateway.callers.trust().revision()));

@@ -294,7 +294,12 @@ impl Callers {
                     suspects.extend(std::mem::take(digests).into_iter().filter_map(identity));
                     false
                 });
-                self.revalidate_tokens(suspects, connections, false).await;
+                self.revalidate_tokens(suspects.clone(), connections, false).await;
+                // A revalidation can be refused too, which must not start another.
+                self.suspects.update(|digests| {
+                    digests.retain(|digest| !suspects.contains_key(digest));
+                    false
+                });
             }
         }
     }

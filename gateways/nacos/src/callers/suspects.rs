@@ -52,6 +52,10 @@ impl Link for ReportingLink {
         self.link.watch(group).await
     }
 
+    async fn incarnation(&self, group: &str, timeout: Duration) -> Result<(u64, u64), Failure> {
+        self.link.incarnation(group, timeout).await
+    }
+
     async fn caller(&self, timeout: Option<Duration>) -> Result<Option<Token>, Failure> {
         self.link.caller(timeout).await
     }

@@ -13,7 +13,6 @@ use crate::partitioning::{DataKind, Partition, Partitioned, Partitioning};
 use crate::refusal::{Refusal, RefusalKind};
 use crate::upstream::Group;
 use crate::{health_checks, listeners};
-use quorate_nacos_decisions::availability::Phase;
 use quorate_nacos_decisions::network::Network;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -112,10 +111,9 @@ impl Gateway {
         self.naming.entries().zip(self.configs.entries()).map(|((_, naming), (_, configs))| (naming, configs))
     }
 
-    /// Returns whether some group is in an outage, so that the gateway serves its last known data.
-    pub(crate) fn is_degraded(&self) -> bool {
-        self.partitions()
-            .any(|(naming, configs)| [naming.group.phase(), configs.group.phase()].contains(&Phase::Outage))
+    /// Returns why the gateway serves the last known data of some group, if it does.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        self.callers.groups.iter().find_map(|group| group.obstacle())
     }
 
     /// Returns the readiness message, which notes if instance registration is unavailable.
@@ -143,18 +141,10 @@ impl Gateway {
             Some(refusal) => {
                 format!("OK, but instance registration is unavailable on this gateway: {refusal}")
             }
-            None if self.is_degraded() => match self.exceeded_limit() {
-                Some(limit) => format!("OK, but serving the last known data: {limit}"),
-                None => "OK, but the cluster is unavailable; serving the last known data".to_owned(),
-            },
-            None => "OK".to_owned(),
-        })
-    }
-
-    /// Returns a limit of the cluster that currently refuses this gateway's reads.
-    fn exceeded_limit(&self) -> Option<String> {
-        self.partitions().find_map(|(naming, configs)| {
-            naming.group.exceeded_limit().or_else(|| configs.group.exceeded_limit())
+            None => self.obstacle().map_or_else(
+                || "OK".to_owned(),
+                |cause| format!("OK, but serving the last known data: {cause}"),
+            ),
         })
     }
 

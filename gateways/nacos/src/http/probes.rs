@@ -68,7 +68,7 @@ impl HttpRequest<'_> {
             // Nacos servers expose their metrics at the second path.
             "/metrics" | "/actuator/prometheus" => {
                 let text = render_metrics([&self.gateway.grpc_limiter, &self.gateway.http_limiter])
-                    + &self.gateway.metrics.render(self.gateway.is_degraded());
+                    + &self.gateway.metrics.render(self.gateway.obstacle().is_some());
                 Reply::Raw(response(200, METRICS_TYPE, text))
             }
             // Early Java clients use the second path.

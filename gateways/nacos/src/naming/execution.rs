@@ -14,6 +14,8 @@ use std::time::Duration;
 
 /// As long as an election may take.
 const DEADLINE_MS: u64 = 10_000;
+/// Short, because the next keep-alive waits for it.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Naming {
     /// Waits for the answer, also through an outage.
@@ -79,7 +81,8 @@ impl Naming {
     /// Asks a plugin that has refused a timed operation whether it has been upgraded since.
     pub(super) async fn notice_upgrade(&self) {
         if !self.takes_times.load(Ordering::Relaxed) {
-            let version = self.query::<u32>(&self.gateway_identity, &Query::Version).await;
+            let query = self.query::<u32>(&self.gateway_identity, &Query::Version);
+            let Some(version) = self.group.environment.timeout(VERSION_TIMEOUT, query).await else { return };
             self.takes_times.store(version.is_ok_and(|version| version >= TIMED_VERSION), Ordering::Relaxed);
         }
     }

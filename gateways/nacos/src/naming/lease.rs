@@ -14,6 +14,8 @@ use std::time::Duration;
 
 /// The delay before another attempt to acquire a lease.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Short, because the next keep-alive waits for it.
+const INCARNATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Naming {
     /// Renews the gateway's lease periodically, and acquires a new one whenever it is lost. `networks` are those that
@@ -64,7 +66,7 @@ impl Naming {
                 self.heartbeats.lock().prune(&unknown, self.group.now());
                 self.lease_state.update(LeaseState::record_success);
                 self.notice_upgrade().await;
-                known
+                known && !self.was_rolled_back().await
             }
             Ok(_) => {
                 // It was overdue, so the next one follows at once.
@@ -82,6 +84,16 @@ impl Naming {
                 true
             }
         }
+    }
+
+    /// Returns whether the group was restored or recovered since the last call. It may then still know the lease, but with
+    /// the instances of an earlier time.
+    async fn was_rolled_back(&self) -> bool {
+        let asked = self.gateway_identity.link().incarnation(&self.group.name, INCARNATION_TIMEOUT).await;
+        let mut highest = self.incarnation.lock();
+        let before = *highest;
+        *highest = before.max(asked.ok());
+        before.is_some() && before != *highest
     }
 
     /// Acquires a lease under a new gateway name.
@@ -106,6 +118,8 @@ impl Naming {
             });
             self.group.sleep(delay).await;
         }
+        // Nothing has been published under the new name yet.
+        self.was_rolled_back().await;
         if last_refusal.is_some() {
             tracing::info!(group = self.group.name, "instance registration is available on this gateway");
         }

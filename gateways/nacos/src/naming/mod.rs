@@ -46,6 +46,8 @@ pub(crate) struct Naming {
     lease_check: Notify,
     /// Whether the plugin takes timed operations, as far as is known.
     takes_times: AtomicBool,
+    /// The highest ID and epoch that the group has had.
+    incarnation: Guarded<Option<(u64, u64)>>,
     peers: Guarded<Peers>,
     heartbeats: Guarded<Heartbeats>,
     listener_index: ListenerIndex<ServiceName>,
@@ -66,6 +68,7 @@ impl Naming {
             lease_state: Watched::default(),
             lease_check: Notify::new(),
             takes_times: AtomicBool::new(true),
+            incarnation: Guarded::default(),
             peers: Guarded::default(),
             heartbeats: Guarded::default(),
             listener_index: ListenerIndex::new(),

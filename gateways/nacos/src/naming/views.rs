@@ -193,9 +193,7 @@ impl Naming {
         let (reply, origin) = self.group.read(identity, &query, read).await?;
         let ServiceList { services, .. } = parse_reply(&reply)?;
         if nacos_rules::check_namespace(namespace).is_ok() {
-            let lists = &mut self.known.lock().lists;
-            lists.store(namespace.to_owned(), Arc::new(services.clone()), origin, self.group.now());
-            lists.trim(|_| false);
+            self.known.lock().store_list(namespace.to_owned(), services.clone(), origin, self.group.now());
         }
         Ok(services)
     }

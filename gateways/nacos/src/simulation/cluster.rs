@@ -242,6 +242,10 @@ impl Link for Process {
         Ok(Box::new(Watch { process: self.clone(), events }))
     }
 
+    async fn incarnation(&self, _: &str, timeout: Duration) -> Result<(u64, u64), Failure> {
+        self.reach(false, timeout).await.map(|_| (1, 0))
+    }
+
     async fn caller(&self, timeout: Option<Duration>) -> Result<Option<Token>, Failure> {
         self.reach(false, timeout.unwrap_or(CLIENT_TIMEOUT)).await?;
         Ok(self.token.clone().map(|name| Token { name, role: TokenRole::Write.into(), ..Token::default() }))

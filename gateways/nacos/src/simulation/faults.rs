@@ -79,7 +79,7 @@ fn start(world: &Arc<World>, slot: usize) {
             machine.lock().slots[slot].cache_file = serde_json::to_vec(&snapshot).ok();
             ready(Ok(()))
         };
-        tokio::join!(own.handle_disconnects(receiver), save_changes(&own, save));
+        tokio::join!(own.handle_disconnects(receiver), save_changes(&own, &own.stopping, save));
     });
     world.note(format!("gateway {slot} starts, with a cache: {}", cache_file.is_some()));
     let own = &mut world.lock().slots[slot];

@@ -77,6 +77,11 @@ impl Link for NodeLink {
         Ok(Box::new(self.client.watch(group, [TOPIC]).await?))
     }
 
+    async fn incarnation(&self, group: &str, timeout: Duration) -> Result<(u64, u64), Failure> {
+        let described = self.client(Some(timeout)).describe_group(group).await?;
+        Ok(described.group.map_or_default(|group| (group.id, group.epoch)))
+    }
+
     async fn caller(&self, timeout: Option<Duration>) -> Result<Option<Token>, Failure> {
         Ok(self.client(timeout).caller().await?)
     }

@@ -47,6 +47,8 @@ pub(crate) struct Group {
     pub(crate) watermark: Guarded<Watermark>,
     /// The limit that causes the current silence, with its remedy.
     exceeded_limit: Guarded<Option<String>>,
+    /// Why the cluster has refused the last probe, for example because the group is paused or deleted.
+    probe_refusal: Guarded<Option<String>>,
     stale_read_failed: Guarded<Option<Duration>>,
     optional_reads: Semaphore,
 }
@@ -61,6 +63,7 @@ impl Group {
             has_had_outage: AtomicBool::new(false),
             watermark: Guarded::default(),
             exceeded_limit: Guarded::default(),
+            probe_refusal: Guarded::default(),
             stale_read_failed: Guarded::default(),
             optional_reads: Semaphore::new(OPTIONAL_READS_MAX),
         }
@@ -76,6 +79,18 @@ impl Group {
 
     pub(crate) fn exceeded_limit(&self) -> Option<String> {
         self.exceeded_limit.lock().clone().filter(|_| self.phase() != Phase::Available)
+    }
+
+    /// Returns why the gateway serves the group's last known data, if it does.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        match self.phase() {
+            Phase::Available => self.probe_refusal.lock().clone(),
+            Phase::Suspect => None,
+            Phase::Outage => Some(
+                self.exceeded_limit()
+                    .unwrap_or_else(|| format!("the cluster is unavailable for {}", self.name)),
+            ),
+        }
     }
 
     pub(crate) fn now(&self) -> Duration {
@@ -143,7 +158,11 @@ impl Group {
         };
         let probe = async {
             loop {
-                self.probe(identity).await.ok();
+                let refusal = self.probe(identity).await.err();
+                let refusal = refusal.filter(|refusal| {
+                    refusal.kind == RefusalKind::Unavailable && self.phase() == Phase::Available
+                });
+                *self.probe_refusal.lock() = refusal.map(|refusal| refusal.message);
                 self.sleep(PROBE_INTERVAL).await;
             }
         };

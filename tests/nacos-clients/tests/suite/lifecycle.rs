@@ -2,7 +2,7 @@
 
 use super::checks::Checks;
 use lzma_rust2::LzmaReader;
-use quorate_cluster::wait::WAIT_TIMEOUT;
+use quorate_cluster::wait::{self, WAIT_TIMEOUT};
 use quorate_nacos_clients::{Client, Deployment, ports};
 use serde_json::json;
 use std::fs::File;
@@ -131,5 +131,29 @@ async fn groups_running_previously_released_plugins_can_be_recreated_and_upgrade
     checks.run_script("GET /v1/cs/configs?dataId=a&group=g -> 200 after");
     checks.send("GET /v1/cs/configs?dataId=a&group=g", "Vipserver-Tag: blue", b"", 200, "tagged");
     checks.run_script(r#"GET /v1/ns/instance/list?serviceName=db -> 200 "instanceId":"own""#);
+    checks.finish();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gateway_republishes_after_a_restore_and_reports_a_paused_group() {
+    let mut deployment = Deployment::start_node().await;
+    deployment.add_gateways(&[&[]]).await;
+    let (port, archive) =
+        (deployment.port(0), deployment.cluster.directory().join("archive").display().to_string());
+    deployment.run_as_admin(&["backup", "create", &archive, "nacos/naming", "--no-encryption"]);
+    let provider = Client::connect(port).await;
+    provider.register("orders", 80).await;
+    deployment.run_as_admin(&["backup", "restore", &archive, "nacos/naming", "--replace", "--no-encryption"]);
+    let stored = wait::until("the registry has the instance again", WAIT_TIMEOUT, async || {
+        let query = r#"{"instances":{"service":{"name":"orders"}}}"#;
+        let reply = deployment.run_as_admin(&["query", "nacos/naming", query, "--raw"]);
+        if reply.contains(r#""port":80"#) { Ok(()) } else { Err(reply) }
+    });
+    stored.await.unwrap_or_else(|error| panic!("{error}"));
+
+    deployment.run_as_admin(&["group", "pause", "nacos/config"]);
+    let mut checks = Checks::new(port);
+    checks.eventually("/nacos/v1/console/health/readiness", "paused").await;
+    checks.eventually("/metrics", "quorate_nacos_degraded 1").await;
     checks.finish();
 }
