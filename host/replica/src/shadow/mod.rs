@@ -84,8 +84,9 @@ pub struct ShadowRun {
     pub candidate_digest: PluginDigest,
     /// The index of the last entry to replay. The group must have applied it.
     pub last_index: u64,
-    /// The indexes of failed upgrades and reconfigurations. They had no effect, so the replay skips them.
-    pub failed_activations: Vec<u64>,
+    /// The index from which upgrades and reconfigurations have failed or were duplicates. They had no effect, so the replay
+    /// skips them.
+    pub ineffective_from: Option<u64>,
 }
 
 /// Why the comparison of a candidate plugin with the running one produced no report.
@@ -187,7 +188,7 @@ impl ShadowRun {
             EntryBody::Order { time_ms, order }
                 if order.activation().is_some() || matches!(order, Order::Reconfigure { .. }) =>
             {
-                if !self.failed_activations.contains(&index) {
+                if self.ineffective_from.is_none_or(|first| index < first) {
                     return Err(ShadowFailure::Activated { index });
                 }
                 no_op(time_ms)

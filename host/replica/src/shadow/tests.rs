@@ -41,13 +41,22 @@ impl Group {
     }
 
     fn shadow(&self, next: NativePlugin, limits: ShadowLimits) -> Result<ShadowReport, ShadowFailure> {
+        self.shadow_skipping(next, limits, None)
+    }
+
+    fn shadow_skipping(
+        &self,
+        next: NativePlugin,
+        limits: ShadowLimits,
+        ineffective_from: Option<u64>,
+    ) -> Result<ShadowReport, ShadowFailure> {
         let run = ShadowRun {
             start: self.0.start.clone(),
             base: self.0.disk.snapshots.newest().expect("no fault"),
             candidate: Arc::new(next) as Arc<dyn Plugin>,
             candidate_digest: PluginDigest::of(b"next"),
             last_index: self.0.index(),
-            failed_activations: Vec::new(),
+            ineffective_from,
         };
         run.run(limits, &mut || true)
     }
@@ -187,6 +196,10 @@ fn shadow_run_stops_at_limits_and_fails_if_log_contains_upgrade() {
     let index = group.append(EntryBody::Order { time_ms: 5, order });
     let failure = group.shadow(next(), LIMITS).expect_err("the log contains an upgrade");
     assert!(matches!(failure, ShadowFailure::Activated { index: at } if at == index), "{failure}");
+    let duplicate = group
+        .append(EntryBody::Order { time_ms: 5, order: Order::Activate(Activation { number: 1, plugin }) });
+    assert!(group.shadow_skipping(next(), LIMITS, Some(index)).is_ok());
+    assert!(group.shadow_skipping(next(), LIMITS, Some(duplicate)).is_err());
 }
 
 #[test]

@@ -95,6 +95,8 @@ impl Versions {
             (progress.applied.index, progress.applied.activation.clone())
         };
         let base_index = base.as_ref().map_or(0, |base| base.header.point.index);
+        // A duplicate leaves no record, and the latest record is either a failure or part of the base.
+        let ineffective_from = activation.as_ref().map(|activation| activation.index);
         let later_activation = activation.filter(|activation| activation.index > base_index);
         if let Some(activation) = later_activation.as_ref().filter(|activation| activation.failure.is_none())
         {
@@ -103,8 +105,7 @@ impl Versions {
                 activation.index
             ));
         }
-        let failed_activations = later_activation.map(|activation| activation.index).into_iter().collect();
         let (start, (candidate_digest, candidate)) = (self.copy_start(candidate), candidate.next.clone());
-        Ok(ShadowRun { start, base, candidate, candidate_digest, last_index, failed_activations })
+        Ok(ShadowRun { start, base, candidate, candidate_digest, last_index, ineffective_from })
     }
 }

@@ -55,7 +55,7 @@ fn upgrade_verification_compares_sent_messages() {
             candidate,
             candidate_digest: PluginDigest::of(b"next"),
             last_index: group.host.index(),
-            failed_activations: Vec::new(),
+            ineffective_from: None,
         };
         let limits =
             ShadowLimits { entries_max: 9, bytes_max: 1 << 20, fuel_max: u64::MAX, differences_max: 9 };

@@ -35,7 +35,6 @@ pub(crate) struct RowFindings {
     problems: BTreeMap<(String, RowProblemKind, bool), RowProblem>,
     migrates: bool,
     is_incomplete: bool,
-    has_several_ranges: bool,
     /// The range whose migration failed, and the reason.
     migration_failure: Option<(String, String)>,
 }
@@ -69,7 +68,7 @@ pub(crate) async fn report(client: &Client, group: &GroupName, plugin: &str) -> 
 /// Checks all ranges. If a node is too old to check rows, it prints a warning and finds nothing.
 pub(crate) async fn check(client: &Client, group: &GroupName, plugin: &str) -> Result<RowFindings, Failure> {
     let ranges = range_names(client, group).await?;
-    let mut findings = RowFindings { has_several_ranges: ranges.len() > 1, ..RowFindings::default() };
+    let mut findings = RowFindings::default();
     for range in ranges {
         let name = &range;
         let attempt = |client: Client| async move { client.check_rows(name, plugin).await };
@@ -133,10 +132,8 @@ impl RowFindings {
             if occasion == Occasion::Verification {
                 return Err(failure);
             }
-            // A single range reports the failure of its real migration. Of several, the earlier ones would stay migrated.
-            if self.has_several_ranges {
-                return Err(Failure { reason: reason::UPGRADE_FAILED.to_owned(), ..failure });
-            }
+            // The real migration would hold up the group as long, and leave the earlier ranges migrated.
+            return Err(Failure { reason: reason::UPGRADE_FAILED.to_owned(), ..failure });
         }
         let refuses = |problem: &&RowProblem| match problem.kind() {
             RowProblemKind::UnknownField => false,
@@ -246,16 +243,12 @@ mod tests {
     }
 
     #[test]
-    fn failed_migration_stops_a_change_before_any_of_several_ranges_has_it() {
+    fn failed_migration_stops_a_change_before_any_range_has_it() {
         for occasion in [Occasion::Upgrade, Occasion::Rollback] {
-            let reasons = [false, true].map(|has_several_ranges| {
-                let migration_failure = Some(("a/shop:2".to_owned(), "a key is taken".to_owned()));
-                let findings =
-                    RowFindings { has_several_ranges, migration_failure, ..RowFindings::default() };
-                let judged = findings.judge(&"a/shop".parse().expect("a name"), "a/shop@2", occasion);
-                judged.err().map(|failure| failure.reason)
-            });
-            assert_eq!(reasons, [None, Some(reason::UPGRADE_FAILED.to_owned())]);
+            let migration_failure = Some(("a/shop".to_owned(), "a key is taken".to_owned()));
+            let findings = RowFindings { migration_failure, ..RowFindings::default() };
+            let judged = findings.judge(&"a/shop".parse().expect("a name"), "a/shop@2", occasion);
+            assert_eq!(judged.expect_err("the migration fails").reason, reason::UPGRADE_FAILED);
         }
     }
 
