@@ -11,8 +11,9 @@ moment.tz.zone(ZONE);
 
 function nextRun(afterMs: number): Date {
   // A calendar day has 23 or 25 hours when the clocks change, and may lack the hour.
+  const noon = moment.tz(afterMs, ZONE).hour(12);
   const inDays = (days: number): Date =>
-    moment.tz(afterMs, ZONE).add(days, "day").set({ hour: HOUR, minute: 0, second: 0, millisecond: 0 }).toDate();
+    noon.clone().add(days, "day").set({ hour: HOUR, minute: 0, second: 0, millisecond: 0 }).toDate();
   return inDays(0).getTime() > afterMs ? inDays(0) : inDays(1);
 }
 
