@@ -41,6 +41,7 @@ impl Simulation {
 /// Lets a fork send one message of its own. It must deliver only that, and only after the release.
 fn run_fork(mut fork: StandaloneBank, catalog: &CatalogState, release_round: u64) -> CheckResult {
     let own = fork.apply(Command::new(format!("transfer fork 1 {SHARDED_BANK}/"))).messages.remove(0);
+    let mut is_own_answered = false;
     for round in 0..ROUNDS {
         if round == release_round {
             fork.apply(Command::message(MessageAction::Hold(false), None));
@@ -49,11 +50,14 @@ fn run_fork(mut fork: StandaloneBank, catalog: &CatalogState, release_round: u64
             let mut response = Response::default();
             for command in &batch.commands {
                 let (is_allowed, receipt) = match command.message_action() {
-                    Some(MessageAction::Answer(answer)) => (
-                        batch.range == fork.id
-                            && (answer.tag == own.tag) != (answer.kind() == OutcomeKind::Unknown),
-                        fork.apply(command.clone()).outcome.receipt(),
-                    ),
+                    Some(MessageAction::Answer(answer)) => {
+                        let is_own = answer.tag == own.tag;
+                        is_own_answered |= is_own;
+                        (
+                            batch.range == fork.id && is_own != (answer.kind() == OutcomeKind::Unknown),
+                            fork.apply(command.clone()).outcome.receipt(),
+                        )
+                    }
                     Some(MessageAction::Deliver(delivery)) => {
                         (round >= release_round && delivery.command == own.command, OutcomeKind::Reply.into())
                     }
@@ -72,7 +76,7 @@ fn run_fork(mut fork: StandaloneBank, catalog: &CatalogState, release_round: u64
             fork.courier.complete(fork.now, batch, response);
         }
     }
-    require(fork.outbox().is_empty(), Invariant::OutboxesDrain, || {
-        format!("a fork still has {:?}", fork.outbox())
-    })
+    // No gateway runs here, so an inherited call that one would make stays in the outbox.
+    let invariant = if is_own_answered { Invariant::ForksIsolated } else { Invariant::OutboxesDrain };
+    require(fork.outbox().is_empty(), invariant, || format!("a fork still has {:?}", fork.outbox()))
 }
