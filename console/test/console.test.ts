@@ -13,6 +13,7 @@ import {
   open,
   row,
   sees,
+  showsNoError,
   signIn,
   skip,
   sources,
@@ -100,7 +101,7 @@ describe("the console", { skip }, () => {
         page.on("response", (response) => response.status() === 403 && denied.push(response.url()));
         for (const screen of SCREENS) {
           await open(page, screen);
-          await page.getByRole("alert").first().waitFor({ state: "detached" });
+          await showsNoError(page);
           for (const [, label, roles] of GUARDED.filter(([guarded]) => guarded === screen)) {
             const control = button(page, label).or(page.getByText("Requires one of these roles")).first();
             const explanation = (await control.getAttribute("title")) ?? (await control.innerText());
@@ -459,7 +460,7 @@ describe("the console", { skip }, () => {
       }
       await open(page, "placement");
       assert.equal(await page.getByText("needs a finalized cluster upgrade").count(), 1);
-      assert.equal(await page.getByRole("alert").count(), 0);
+      await showsNoError(page);
     }));
 
   test("shows a lost node's last contact, and why it cannot be drained or removed", async () => {

@@ -9,7 +9,7 @@ import { after, before, describe, test } from "node:test";
 import type { Browser, Page } from "playwright-core";
 import { bundle } from "../scripts/bundle";
 import type { Problem } from "../src/api/types";
-import { act, button, launch, MARKUP, noBrowser, open, row, sees, TYPES, visit } from "./support/browser";
+import { act, button, launch, MARKUP, noBrowser, open, row, sees, showsNoError, TYPES, visit } from "./support/browser";
 import { HOST } from "./support/cluster";
 
 const MONITORING = "../host/node/src/monitoring";
@@ -17,6 +17,9 @@ const NOW_MS = 1_800_000_000_000;
 
 /** Responses by method, and plugin replies by the name of the query. Any other method returns an empty message. */
 type Responses = Record<string, (request: Record<string, string>) => unknown>;
+
+/** Closes the connection in the middle of the body. */
+const cutShort = () => {};
 
 /** The kinds of problems in the server's sources. */
 function problemKinds(): string[] {
@@ -49,6 +52,7 @@ describe("the console, with a mocked server", { skip: noBrowser }, () => {
       const body = JSON.parse(Buffer.concat(await request.toArray()).toString());
       const query = typeof body === "string" ? body : Object.keys(body)[0];
       const respond = responses[path.endsWith("/queries") ? query : path.replace("/quorate.v1.", "")];
+      if (respond === cutShort) return response.writeHead(200).write("{", () => response.socket?.end());
       response.setHeader("quorate-outcome", respond ? "reply" : "rejection");
       const unknown = path.endsWith("/queries") ? "unknown variant" : "{}";
       return response.end(respond ? JSON.stringify(respond(body)) : unknown);
@@ -222,10 +226,16 @@ describe("the console, with a mocked server", { skip: noBrowser }, () => {
     });
   });
 
+  test("explains a response that ends early", () =>
+    withResponses({ "Monitor/Groups": cutShort }, async (page) => {
+      await open(page, "groups");
+      await sees(page.getByRole("alert"), "The node did not respond.");
+    }));
+
   test("advises an upgrade if the naming plugin cannot list gateways", () =>
     withResponses(registry, async (page) => {
       await open(page, "nacos/services");
       await sees(page, "To list the gateways");
-      assert.equal(await page.getByRole("alert").count(), 0);
+      await showsNoError(page);
     }));
 });

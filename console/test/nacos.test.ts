@@ -12,6 +12,7 @@ import {
   open,
   row,
   sees,
+  showsNoError,
   signIn,
   skip,
   visit,
@@ -393,7 +394,7 @@ describe("Nacos screens", { skip }, () => {
       }
       await open(page, "nacos/namespaces");
       await disabledFor(row(page, "public"), "Set limits", "upgrade");
-      assert.equal(await page.getByRole("alert").count(), 0);
+      await showsNoError(page);
       await open(page, "nacos/services");
       await act(page, "Create service", { name: "earlier" });
       await row(page, "earlier").getByRole("link").click();

@@ -66,7 +66,13 @@ export async function request(path: string, { timeoutMs, anonymous, ...options }
     signals.push(AbortSignal.timeout(timeoutMs + GRACE_MS));
   }
   const init = { method: "POST", ...options, headers, signal: AbortSignal.any(signals) };
-  const response = await fetch(`../${path}`, init).catch(() => {
+  const receive = async (): Promise<Response> => {
+    const response = await fetch(`../${path}`, init);
+    // The deadline can also pass, or the connection break, in the middle of the body.
+    if (timeoutMs) await response.clone().arrayBuffer();
+    return response;
+  };
+  const response = await receive().catch(() => {
     throw unreachable(t("The node did not respond."));
   });
   if (response.ok || response.headers.has("quorate-outcome")) return response;

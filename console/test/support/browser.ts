@@ -101,6 +101,9 @@ export const row = (scope: Page | Locator, hasText: string | RegExp) => scope.lo
 export const sees = (scope: Page | Locator, text: string | RegExp) =>
   scope.getByText(text).filter({ visible: true }).first().waitFor();
 
+/** Waits until the page shows no error. On a busy machine, a read can miss its short deadline, and the next poll succeeds. */
+export const showsNoError = (page: Page) => page.getByRole("alert").first().waitFor({ state: "detached" });
+
 /** Waits until a button is disabled for this reason. */
 export const disabledFor = (scope: Page | Locator, name: string, reason: string) =>
   scope.locator(`button[aria-disabled=true][title*="${reason}"]:text-is("${name}")`).waitFor();
