@@ -120,6 +120,7 @@ impl Access {
             | Operation::Advertise { .. }
             | Operation::Publish { .. }
             | Operation::Close { .. }
+            | Operation::CloseAll { .. }
             | Operation::LimitInstances { .. } => self.require_unlimited(),
         }
     }

@@ -225,6 +225,11 @@ pub enum Operation {
         /// The connection's ID at the gateway.
         connection: u64,
     },
+    /// Removes the instances of all connections of a gateway. Its lease and its instances with heartbeats remain.
+    CloseAll {
+        /// The gateway that held the connections.
+        gateway: String,
+    },
     /// Registers an instance by its address, either as persistent or as kept alive by heartbeats.
     Register {
         /// The service that the instance belongs to.

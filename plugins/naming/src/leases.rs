@@ -136,9 +136,9 @@ impl Registry<'_> {
         }
     }
 
-    /// Removes the instances that a closed connection published.
-    pub(crate) fn close_connection(&mut self, gateway: &str, connection: u64) {
-        self.store.put(keys::expired_owner(&keys::owned_by(gateway, Some(connection))), []);
+    /// Removes the instances that a gateway's closed connection published, or with `None` those of all its connections.
+    pub(crate) fn close_connections(&mut self, gateway: &str, connection: Option<u64>) {
+        self.store.put(keys::expired_owner(&keys::owned_by(gateway, connection)), []);
         self.clean_up_expired_owners();
     }
 

@@ -20,7 +20,8 @@ pub struct Full;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Owner {
     Connection(u64),
-    /// A connection from before the gateway's restart, with the name of its lease.
+    /// A connection from before the gateway's restart, with the name of its lease. Its change only withdraws: nothing shows
+    /// that its remaining instances are still alive.
     Former(String, u64),
     /// The heartbeats for this IP address and port.
     Heartbeat(String, u16),
@@ -38,7 +39,8 @@ pub enum Change {
     Register {
         instance: Instance,
         timeouts: (u16, u16),
-        heard_at: Duration,
+        /// `None` if it has been silent since before the gateway's restart.
+        heard_at: Option<Duration>,
         liveness: Liveness,
     },
     Deregister,
@@ -83,6 +85,9 @@ pub struct Removal {
     withdrawn: BTreeSet<Address>,
     /// The connection's other instances.
     remaining: Vec<Instance>,
+    /// A registration whose heartbeats have stopped, with its timeouts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    silent: Option<(Instance, (u16, u16))>,
     accepted_ms: u64,
 }
 
@@ -122,16 +127,22 @@ impl<Sender> Overlay<Sender> {
         self.sequence
     }
 
-    /// Returns the changes that remove instances. `lease` is the gateway's current name.
+    /// Returns the changes that remove or hide instances. `lease` is the gateway's current name.
     pub fn removals(&self, lease: &str) -> Vec<Removal> {
         let removal = |(service, owner, entry): (&ServiceName, &Owner, &Entry<Sender>)| {
-            let remaining = entry.change.instances();
-            let kept = BTreeSet::from_iter(remaining.iter().map(Instance::address));
-            let withdrawn = match &entry.change {
-                Change::Publish { withdrawn, .. } if !withdrawn.is_subset(&kept) => withdrawn.clone(),
-                Change::Deregister => BTreeSet::new(),
-                _ => return None,
-            };
+            let (mut withdrawn, mut remaining, mut silent) = (BTreeSet::new(), Vec::new(), None);
+            match &entry.change {
+                Change::Publish { instances, withdrawn: all } => {
+                    withdrawn = all - &instances.iter().map(Instance::address).collect();
+                    if withdrawn.is_empty() {
+                        return None;
+                    }
+                    remaining.clone_from(instances);
+                }
+                Change::Register { liveness: Liveness::Heard, .. } => return None,
+                Change::Register { instance, timeouts, .. } => silent = Some((instance.clone(), *timeouts)),
+                Change::Deregister => {}
+            }
             let owner = match owner {
                 Owner::Connection(id) => Owner::Former(lease.to_owned(), *id),
                 owner => owner.clone(),
@@ -140,7 +151,8 @@ impl<Sender> Overlay<Sender> {
                 service: service.clone(),
                 owner,
                 withdrawn,
-                remaining: remaining.to_vec(),
+                remaining,
+                silent,
                 accepted_ms: entry.accepted_ms,
             })
         };
@@ -149,11 +161,14 @@ impl<Sender> Overlay<Sender> {
 
     pub fn restore(
         &mut self,
-        Removal { service, owner, withdrawn, remaining, accepted_ms }: Removal,
+        Removal { service, owner, withdrawn, remaining, silent, accepted_ms }: Removal,
         sender: Sender,
     ) {
-        let change = match owner {
-            Owner::Heartbeat(..) => Change::Deregister,
+        let change = match (&owner, silent) {
+            (_, Some((instance, timeouts))) => {
+                Change::Register { instance, timeouts, heard_at: None, liveness: Liveness::Expired }
+            }
+            (Owner::Heartbeat(..), None) => Change::Deregister,
             _ => Change::Publish { instances: remaining, withdrawn },
         };
         // They fitted when they were saved.
@@ -217,7 +232,7 @@ impl<Sender> Overlay<Sender> {
     pub fn record_heartbeat(&mut self, service: &ServiceName, owner: &Owner, now: Duration) -> Option<u64> {
         let change = &mut self.services.get_mut(service)?.get_mut(owner)?.change;
         let Change::Register { instance, heard_at, .. } = change else { return None };
-        *heard_at = now;
+        *heard_at = Some(now);
         Some(heartbeat_interval_ms(&instance.metadata))
     }
 
@@ -230,7 +245,8 @@ impl<Sender> Overlay<Sender> {
                 else {
                     continue;
                 };
-                let next = match now.saturating_sub(*heard_at).as_secs() {
+                let next = match heard_at.map_or(u64::MAX, |heard_at| now.saturating_sub(heard_at).as_secs())
+                {
                     silent_s if silent_s >= u64::from(*gone_s) => Liveness::Expired,
                     silent_s if silent_s >= u64::from(*unhealthy_s) => Liveness::Silent,
                     _ => Liveness::Heard,
@@ -267,17 +283,18 @@ impl<Sender> Overlay<Sender> {
             instance.number.is_none()
                 || !owners.contains_key(&Owner::Heartbeat(instance.ip.clone(), instance.port))
         });
-        let mut entries: Vec<_> = owners.values().collect();
-        entries.sort_unstable_by_key(|entry| entry.sequence);
+        let mut entries: Vec<_> = owners.iter().collect();
+        entries.sort_unstable_by_key(|(_, entry)| entry.sequence);
         // Withdraw first, because a client may reconnect before its old connection closes.
-        for entry in &entries {
+        for (_, entry) in &entries {
             if let Change::Publish { withdrawn, .. } = &entry.change {
                 for address in withdrawn {
                     shown.remove(address);
                 }
             }
         }
-        for Entry { change, .. } in entries {
+        entries.retain(|(owner, _)| !matches!(owner, Owner::Former(..)));
+        for (_, Entry { change, .. }) in entries {
             for mut instance in change.instances().iter().cloned() {
                 instance.healthy &= !matches!(change, Change::Register { liveness: Liveness::Silent, .. });
                 // The stored values may be an operator's overrides, which a registration must not undo.
@@ -353,6 +370,31 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn rest_of_a_batch_from_before_a_restart_is_neither_added_nor_protected() {
+        let (mut before, mut after, known) = (Overlay::default(), Overlay::default(), view(1, &[1, 2]));
+        before.record(&known.service, Owner::Connection(7), publish(&[1, 3], &[1, 2]), (), 0).unwrap();
+        before.removals("old").into_iter().for_each(|removal| after.restore(removal, ()));
+        assert_eq!(after.apply(&known.service, Some(&known)), Some(view(1, &[1])));
+        after.record(&known.service, Owner::Connection(1), publish(&[], &[1]), (), 0).unwrap();
+        assert_eq!(after.apply(&known.service, Some(&known)), Some(view(1, &[])));
+    }
+
+    #[test]
+    fn silent_instance_stays_hidden_after_a_restart_until_its_next_heartbeat() {
+        let (mut before, mut after, mut known) = (Overlay::default(), Overlay::default(), view(1, &[1]));
+        known.instances[0].number = Some(7);
+        let (owner, change) = register(1);
+        before.record(&known.service, owner.clone(), change, (), 0).unwrap();
+        before.expire(Duration::from_secs(15));
+        before.removals("old").into_iter().for_each(|removal| after.restore(removal, ()));
+        for expected in [view(1, &[]), view(1, &[1])] {
+            after.expire(Duration::ZERO);
+            assert_eq!(after.apply(&known.service, Some(&known)), Some(expected));
+            after.record_heartbeat(&known.service, &owner, Duration::ZERO);
+        }
+    }
+
+    #[test]
     fn registration_does_not_undo_an_override() {
         let (mut overlay, mut known) = (Overlay::default(), view(1, &[1]));
         (known.instances[0].enabled, known.instances[0].weight) = (false, 0.0);
@@ -361,7 +403,7 @@ pub(crate) mod tests {
     }
 
     pub(crate) fn register(port: u16) -> (Owner, Change) {
-        let (instance, heard_at) = (Instance::new("::1", port), Duration::ZERO);
+        let (instance, heard_at) = (Instance::new("::1", port), Some(Duration::ZERO));
         let change = Change::Register { instance, timeouts: (15, 30), heard_at, liveness: Liveness::Heard };
         (Owner::Heartbeat("::1".to_owned(), port), change)
     }

@@ -25,6 +25,8 @@ const CHANGES_PER_ROUND: usize = 2000;
 const KEEP_ALIVES: Duration = Duration::from_secs(10);
 /// It judges the instances of a dead gateway only when that lease expires.
 const LEASE: Duration = Duration::from_secs(60);
+/// The time that some clients need to reconnect and register again.
+const RECONNECTION: Duration = Duration::from_secs(30);
 
 /// The registry's current period of availability.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +58,7 @@ impl<Sender: Clone> Known<Sender> {
     pub fn plan(&self, recovery: Recovery, now: Duration) -> Plan<Sender> {
         let mut plan = Plan { submissions: Vec::new(), dropped: Vec::new(), reads: BTreeSet::new() };
         for (service, owner, entry) in self.overlay.entries() {
-            match self.step(service, &entry.change, recovery, now) {
+            match self.step(service, owner, &entry.change, recovery, now) {
                 Step::Submit => plan.submissions.push((service.clone(), owner.clone(), entry.clone())),
                 Step::Hold => {}
                 Step::Drop => plan.dropped.push((service.clone(), owner.clone(), entry.sequence)),
@@ -69,7 +71,21 @@ impl<Sender: Clone> Known<Sender> {
         plan
     }
 
-    fn step(&self, service: &ServiceName, change: &Change, recovery: Recovery, now: Duration) -> Step {
+    fn step(
+        &self,
+        service: &ServiceName,
+        owner: &Owner,
+        change: &Change,
+        recovery: Recovery,
+        now: Duration,
+    ) -> Step {
+        // The submission also removes the connection's remaining instances, so their client must register them again first.
+        if matches!(owner, Owner::Former(..))
+            && !change.instances().is_empty()
+            && now < recovery.since + RECONNECTION
+        {
+            return Step::Hold;
+        }
         if matches!(change, Change::Publish { .. } | Change::Register { liveness: Liveness::Heard, .. }) {
             return Step::Submit;
         }
@@ -105,8 +121,8 @@ pub fn operation(gateway: String, service: ServiceName, owner: Owner, change: Ch
         (Owner::Connection(connection), Change::Publish { instances, .. }) => {
             Some(Operation::Publish { gateway, connection, service, instances })
         }
-        (Owner::Former(gateway, connection), Change::Publish { instances, .. }) => {
-            Some(Operation::Publish { gateway, connection, service, instances })
+        (Owner::Former(gateway, connection), Change::Publish { .. }) => {
+            Some(Operation::Publish { gateway, connection, service, instances: Vec::new() })
         }
         (_, Change::Register { instance, timeouts: (unhealthy_after_s, gone_after_s), .. }) => {
             Some(Operation::Register {
@@ -126,7 +142,7 @@ pub fn operation(gateway: String, service: ServiceName, owner: Owner, change: Ch
 mod tests {
     use super::*;
     use crate::freshness::Origin;
-    use crate::overlay::tests::{register, view};
+    use crate::overlay::tests::{publish, register, view};
 
     #[test]
     fn deregistration_spares_a_service_that_has_become_persistent() {
@@ -136,6 +152,22 @@ mod tests {
         known.store(view, Origin::default(), now);
         let plan = known.plan(Recovery { since: Duration::ZERO, had_silent_gateways_at: now }, now);
         assert_eq!((plan.submissions.len(), plan.dropped.len()), (0, 1));
+    }
+
+    #[test]
+    fn former_connection_registers_nothing_and_is_withdrawn_once_its_client_could_return() {
+        let (mut known, service) = (Known::default(), view(0, &[]).service);
+        known
+            .overlay
+            .record(&service, Owner::Former("old".to_owned(), 7), publish(&[1], &[2]), (), 0)
+            .unwrap();
+        let recovery = Recovery { since: Duration::ZERO, had_silent_gateways_at: Duration::ZERO };
+        assert_eq!(known.plan(recovery, RECONNECTION / 2).submissions.len(), 0);
+        let (service, owner, entry) = known.plan(recovery, RECONNECTION).submissions.remove(0);
+        let submitted = operation("new".to_owned(), service, owner, entry.change);
+        assert!(
+            matches!(submitted, Some(Operation::Publish { gateway, instances, .. }) if gateway == "old" && instances.is_empty())
+        );
     }
 
     #[test]

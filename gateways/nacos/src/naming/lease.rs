@@ -26,11 +26,12 @@ impl Naming {
         loop {
             let next = self.group.now() + KEEP_ALIVE_INTERVAL;
             if !self.send_keep_alive(&writer).await {
+                let former_name = self.gateway_name();
                 self.acquire_lease(&writer, networks).await;
                 // Republishing may take longer than the new lease lasts.
                 tokio::select! {
                     biased;
-                    () = self.republish_all(connections) => {}
+                    () = self.republish_all(connections) => self.close_all(&writer, former_name).await,
                     () = self.renew_until_lost(&writer) => continue,
                 }
             }
@@ -130,6 +131,17 @@ impl Naming {
             *state = LeaseState::acquired(name);
             true
         });
+    }
+
+    /// Removes what is left under a former name. A restored group has the instances of clients that have exited since.
+    async fn close_all(&self, writer: &Writer, gateway: String) {
+        if !gateway.is_empty()
+            && let Err(refusal) = self.send_checked(writer, &Operation::CloseAll { gateway }).await
+        {
+            tracing::info!(
+                "the instances under the gateway's former name stay until that lease expires: {refusal}"
+            );
+        }
     }
 
     /// Enqueues a `Publish` operation on behalf of a client, using the gateway's own identity.

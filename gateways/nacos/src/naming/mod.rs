@@ -217,8 +217,12 @@ impl Naming {
             return self.execute(identity, &register).await.map(drop);
         }
         let (timeouts, heard_at) = ((unhealthy_after_s, gone_after_s), self.group.now());
-        let change =
-            Change::Register { instance: instance.clone(), timeouts, heard_at, liveness: Liveness::Heard };
+        let change = Change::Register {
+            instance: instance.clone(),
+            timeouts,
+            heard_at: Some(heard_at),
+            liveness: Liveness::Heard,
+        };
         let owner = Owner::Heartbeat(instance.ip.clone(), instance.port);
         if let Some(Answer::Registered { number: Some(instance_id) }) =
             self.apply(identity, None, service, owner, change).await?

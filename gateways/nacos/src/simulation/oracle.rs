@@ -93,7 +93,9 @@ impl Knowledge {
             self.history.iter().filter(|(time, _)| *time + SAVING >= end).map(|(_, informed)| *informed);
         // A cache that has never been written again may be older still.
         let informed = if has_cache { saved.min().unwrap_or_default() } else { Duration::MAX };
-        *self = Self { started: now, informed, history: vec![(now, informed)], ..Self::default() };
+        let mut shown = std::mem::take(&mut self.shown);
+        shown.retain(|_, since| has_cache && since.is_some_and(|since| since + SAVING < end));
+        *self = Self { started: now, informed, history: vec![(now, informed)], shown, connected_since: None };
     }
 
     fn tick(&mut self, is_connected: bool, now: Duration) {

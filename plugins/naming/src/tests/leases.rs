@@ -19,6 +19,21 @@ fn instances_of_a_connection_are_replaced_on_publish_and_removed_on_close() {
 }
 
 #[test]
+fn closing_all_connections_spares_the_lease_and_other_gateways() {
+    let mut naming = naming();
+    publish(&mut naming, 1, "a", &[80, 81]);
+    publish(&mut naming, 2, "a", &[82]);
+    apply(&mut naming, &json!({ "alive": { "gateway": "g2", "first": true } }));
+    let moved = json!({ "publish": { "gateway": "g2", "connection": 1, "service": { "name": "a" },
+        "instances": [{ "ip": "10.0.0.1", "port": 80 }] } });
+    apply(&mut naming, &moved);
+    assert_eq!(apply(&mut naming, &json!({ "close-all": { "gateway": "g" } })), json!("done"));
+    assert_eq!(ports(&mut naming, "a"), "80");
+    publish(&mut naming, 3, "a", &[83]);
+    assert_eq!(ports(&mut naming, "a"), "80 83");
+}
+
+#[test]
 fn client_moving_between_gateways_emits_no_event() {
     let mut naming = naming();
     publish(&mut naming, 1, "a", &[80]);

@@ -140,16 +140,29 @@ async fn gateway_republishes_after_a_restore_and_reports_a_paused_group() {
     deployment.add_gateways(&[&[]]).await;
     let (port, archive) =
         (deployment.port(0), deployment.cluster.directory().join("archive").display().to_string());
+    let exited = Client::connect(port).await;
+    exited.register("orders", 79).await;
     deployment.run_as_admin(&["backup", "create", &archive, "nacos/naming", "--no-encryption"]);
+    drop(exited);
     let provider = Client::connect(port).await;
     provider.register("orders", 80).await;
+    let query = |query| deployment.run_as_admin(&["query", "nacos/naming", query, "--raw"]);
+    let only_provider_is_stored = async || {
+        let stored = wait::until("the registry has only the live instance", WAIT_TIMEOUT, async || {
+            let reply = query(r#"{"instances":{"service":{"name":"orders"}}}"#);
+            if reply.contains(r#""port":80"#) && !reply.contains(r#""port":79"#) {
+                Ok(())
+            } else {
+                Err(reply)
+            }
+        });
+        stored.await.unwrap_or_else(|error| panic!("{error}"));
+    };
+    only_provider_is_stored().await;
     deployment.run_as_admin(&["backup", "restore", &archive, "nacos/naming", "--replace", "--no-encryption"]);
-    let stored = wait::until("the registry has the instance again", WAIT_TIMEOUT, async || {
-        let query = r#"{"instances":{"service":{"name":"orders"}}}"#;
-        let reply = deployment.run_as_admin(&["query", "nacos/naming", query, "--raw"]);
-        if reply.contains(r#""port":80"#) { Ok(()) } else { Err(reply) }
-    });
-    stored.await.unwrap_or_else(|error| panic!("{error}"));
+    only_provider_is_stored().await;
+    let gateways = query(r#""gateways""#);
+    assert_eq!(gateways.matches(r#""id":"#).count(), 2, "the former lease has not expired: {gateways}");
 
     deployment.run_as_admin(&["group", "pause", "nacos/config"]);
     let mut checks = Checks::new(port);
