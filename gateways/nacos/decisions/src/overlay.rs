@@ -20,8 +20,8 @@ pub struct Full;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Owner {
     Connection(u64),
-    /// A connection from before the gateway's restart, with the name of its lease. Its change only withdraws: nothing shows
-    /// that its remaining instances are still alive.
+    /// A connection from before the gateway's restart, with the name of its lease. Nothing shows that its remaining
+    /// instances are still alive, so the overlay does not add them, and the submission removes them too.
     Former(String, u64),
     /// The heartbeats for this IP address and port.
     Heartbeat(String, u16),
@@ -77,7 +77,8 @@ pub struct Entry<Sender> {
     bytes: usize,
 }
 
-/// A change for the cache file. After a restart, clients repeat their registrations, but neither a deregistration nor their death.
+/// A change for the cache file. After a restart, clients repeat their registrations, but nothing repeats a deregistration, a
+/// disconnect or the gateway's verdict on a silent instance.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Removal {
     service: ServiceName,
@@ -205,7 +206,20 @@ impl<Sender> Overlay<Sender> {
         self.bytes_by_namespace.insert(service.namespace.clone(), in_namespace);
         self.sequence += 1;
         let entry = Entry { change, sender, accepted_ms, sequence: self.sequence, bytes };
-        self.services.entry(service.clone()).or_default().insert(owner, entry);
+        let owners = self.services.entry(service.clone()).or_default();
+        // A former connection's change can outlast this one, and must not hide its instances then.
+        if !matches!(owner, Owner::Former(..)) {
+            let formers =
+                owners.range_mut(Owner::Former(String::new(), 0)..Owner::Heartbeat(String::new(), 0));
+            for (_, former) in formers {
+                if let Change::Publish { withdrawn, .. } = &mut former.change {
+                    for instance in entry.change.instances() {
+                        withdrawn.remove(&instance.address());
+                    }
+                }
+            }
+        }
+        owners.insert(owner, entry);
         Ok(())
     }
 
@@ -377,6 +391,9 @@ pub(crate) mod tests {
         assert_eq!(after.apply(&known.service, Some(&known)), Some(view(1, &[1])));
         after.record(&known.service, Owner::Connection(1), publish(&[], &[1]), (), 0).unwrap();
         assert_eq!(after.apply(&known.service, Some(&known)), Some(view(1, &[])));
+        after.record(&known.service, Owner::Connection(1), publish(&[1, 2], &[]), (), 0).unwrap();
+        after.settle(&known.service, &Owner::Connection(1), after.revision());
+        assert_eq!(after.apply(&known.service, Some(&known)), Some(known), "2 is registered again");
     }
 
     #[test]

@@ -94,7 +94,7 @@ impl<Sender: Clone> Known<Sender> {
         else {
             return Step::Read;
         };
-        let Change::Register { instance, timeouts: (unhealthy_s, _), liveness, .. } = change else {
+        let Change::Register { instance, timeouts: (unhealthy_s, _), liveness, heard_at } = change else {
             // A deregistration from the cache file can be so old that the service has changed its kind.
             return if view.persistent { Step::Drop } else { Step::Submit };
         };
@@ -106,7 +106,12 @@ impl<Sender: Clone> Known<Sender> {
         match view.instances.iter().find(is_copy) {
             // The cached view may predate the verdict.
             Some(stored) if stored.healthy && now >= judged_at => {
-                if self.views.stored_at(service) >= Some(judged_at) { Step::Submit } else { Step::Read }
+                match heard_at {
+                    _ if self.views.stored_at(service) < Some(judged_at) => Step::Read,
+                    // A registration from the cache file can be so old that another instance has its address.
+                    None => Step::Drop,
+                    Some(_) => Step::Submit,
+                }
             }
             None if *liveness == Liveness::Expired => Step::Drop,
             _ => Step::Hold,
@@ -191,5 +196,19 @@ mod tests {
         assert_eq!(counts(Some(true), 85, 80, 85), [0, 0, 0]);
         assert_eq!(counts(Some(false), 75, 0, 85), [0, 0, 0]);
         assert_eq!(counts(None, 90, 0, 90), [0, 0, 1]);
+    }
+
+    #[test]
+    fn registration_from_the_cache_file_never_replaces_a_live_instance() {
+        let (mut before, mut after, mut view) = (Known::default(), Known::default(), view(0, &[1]));
+        let ((owner, change), now) = (register(1), Duration::from_secs(90));
+        before.overlay.record(&view.service, owner, change, (), 0).unwrap();
+        before.overlay.expire(now);
+        before.overlay.removals("old").into_iter().for_each(|removal| after.overlay.restore(removal, ()));
+        view.instances[0].number = Some(7);
+        after.store(view, Origin::default(), now);
+        let plan =
+            after.plan(Recovery { since: Duration::ZERO, had_silent_gateways_at: Duration::ZERO }, now);
+        assert_eq!((plan.submissions.len(), plan.dropped.len()), (0, 1));
     }
 }

@@ -10,12 +10,15 @@ use nacos_rules::naming::{Answer, Instance, Operation, ServiceName};
 use quorate_nacos_decisions::heartbeats::{Heartbeats, KEEP_ALIVE_INTERVAL};
 use quorate_nacos_decisions::network::Network;
 use quorate_nacos_decisions::peers::lease_name;
+use std::collections::VecDeque;
 use std::time::Duration;
 
 /// The delay before another attempt to acquire a lease.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Short, because the next keep-alive waits for it.
 const INCARNATION_TIMEOUT: Duration = Duration::from_secs(1);
+/// The number of its latest lease names that a gateway remembers. A restored group can have any of them.
+const NAMES_MAX: usize = 16;
 
 impl Naming {
     /// Renews the gateway's lease periodically, and acquires a new one whenever it is lost. `networks` are those that
@@ -23,15 +26,21 @@ impl Naming {
     pub(crate) async fn maintain_lease(&self, connections: &Connections, networks: &[Network]) {
         // A separate queue, so that a backlog of registrations cannot make the lease or heartbeats expire.
         let writer = self.gateway_identity.separate_writer(&self.group.name);
+        let mut names = VecDeque::new();
         loop {
             let next = self.group.now() + KEEP_ALIVE_INTERVAL;
             if !self.send_keep_alive(&writer).await {
-                let former_name = self.gateway_name();
                 self.acquire_lease(&writer, networks).await;
+                names.push_front(self.gateway_name());
+                names.truncate(NAMES_MAX);
                 // Republishing may take longer than the new lease lasts.
                 tokio::select! {
                     biased;
-                    () = self.republish_all(connections) => self.close_all(&writer, former_name).await,
+                    is_complete = self.republish_all(connections) => {
+                        if is_complete {
+                            self.close_all(&writer, names.range(1..)).await;
+                        }
+                    }
                     () = self.renew_until_lost(&writer) => continue,
                 }
             }
@@ -133,14 +142,17 @@ impl Naming {
         });
     }
 
-    /// Removes what is left under a former name. A restored group has the instances of clients that have exited since.
-    async fn close_all(&self, writer: &Writer, gateway: String) {
-        if !gateway.is_empty()
-            && let Err(refusal) = self.send_checked(writer, &Operation::CloseAll { gateway }).await
-        {
-            tracing::info!(
-                "the instances under the gateway's former name stay until that lease expires: {refusal}"
-            );
+    /// Removes what is left under former names. A restored group has the instances of clients that have exited since.
+    async fn close_all(&self, writer: &Writer, names: impl Iterator<Item = &String>) {
+        for name in names {
+            if let Err(refusal) =
+                self.send_checked(writer, &Operation::CloseAll { gateway: name.clone() }).await
+            {
+                tracing::info!(
+                    "instances under the gateway's former names stay until those leases expire: {refusal}"
+                );
+                return;
+            }
         }
     }
 
@@ -159,15 +171,17 @@ impl Naming {
             .await
     }
 
-    async fn republish_all(&self, connections: &Connections) {
-        let mut pending = Vec::new();
+    /// Returns whether the registry has accepted the instances of all connected clients.
+    async fn republish_all(&self, connections: &Connections) -> bool {
+        let (mut pending, mut is_complete) = (Vec::new(), true);
         for connection in connections.all() {
             for (service, instances) in connection.published() {
                 if !self.partition.contains(&service.namespace) {
                     continue;
                 }
-                if let Ok(receiver) = self.publish_for(&connection, &service, instances.clone()).await {
-                    pending.push((connection.clone(), service, instances, receiver));
+                match self.publish_for(&connection, &service, instances.clone()).await {
+                    Ok(receiver) => pending.push((connection.clone(), service, instances, receiver)),
+                    Err(_) => is_complete &= connection.closed().is_cancelled(),
                 }
             }
         }
@@ -175,6 +189,7 @@ impl Naming {
             // Only quota errors need handling, because any other refusal also occurred when the client first
             // published these instances. A receive error means that the client has disconnected.
             while let Ok(answer) = receiver.await {
+                is_complete &= matches!(answer, Ok((Answer::Done, _)));
                 if matches!(&answer, Ok((Answer::Refused(refused), _)) if refused.over_limit)
                     || answer.is_err_and(|refusal| refusal.kind == RefusalKind::OverQuota)
                 {
@@ -193,5 +208,6 @@ impl Naming {
                 (sent, receiver) = (newest, next);
             }
         }
+        is_complete
     }
 }

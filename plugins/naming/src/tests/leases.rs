@@ -27,10 +27,13 @@ fn closing_all_connections_spares_the_lease_and_other_gateways() {
     let moved = json!({ "publish": { "gateway": "g2", "connection": 1, "service": { "name": "a" },
         "instances": [{ "ip": "10.0.0.1", "port": 80 }] } });
     apply(&mut naming, &moved);
+    let with_heartbeats = json!({ "register": { "gateway": "g", "service": { "name": "a" },
+        "instance": { "ip": "10.0.0.1", "port": 84 } } });
+    apply(&mut naming, &with_heartbeats);
     assert_eq!(apply(&mut naming, &json!({ "close-all": { "gateway": "g" } })), json!("done"));
-    assert_eq!(ports(&mut naming, "a"), "80");
+    assert_eq!(ports(&mut naming, "a"), "80 84");
     publish(&mut naming, 3, "a", &[83]);
-    assert_eq!(ports(&mut naming, "a"), "80 83");
+    assert_eq!(ports(&mut naming, "a"), "80 83 84");
 }
 
 #[test]
