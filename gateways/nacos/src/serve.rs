@@ -17,6 +17,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{mpsc, watch};
@@ -118,7 +119,9 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
     let tenant = &arguments.tenant;
     let (obstacle_sender, obstacle) = watch::channel("waiting for the cluster".to_owned());
     let report = |message| drop(obstacle_sender.send(message));
-    let mut set_up = Box::pin(setup::set_up(&client, tenant, arguments.partitioning(), report));
+    let serves_cache = AtomicBool::new(false);
+    let mut set_up =
+        Box::pin(setup::set_up(&client, tenant, arguments.partitioning(), &serves_cache, report));
     let cached = async {
         sleep(CACHED_START_DELAY).await;
         snapshot.as_ref().map(Snapshot::partitioning)
@@ -152,6 +155,7 @@ pub(crate) async fn serve(arguments: &Arguments, stop: CancellationToken) -> Res
         snapshot.restore(&gateway);
     }
     if !is_set_up {
+        serves_cache.store(true, Ordering::Relaxed);
         gateway.assume_outage();
     }
     let address = match arguments.advertised_address() {

@@ -8,6 +8,7 @@ use nacos_rules::config::{CONTENT_BYTES_MAX, LINE_BYTES_MAX};
 use nacos_rules::version::VERSION;
 use quorate_client::{Client, ClientError, Consistency, CreateGroupRequest, Group, GroupLimits, reason};
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tonic::Code;
@@ -22,6 +23,8 @@ const SLOW_ATTEMPT_REMEDY: &str = "the tenant's groups are not ready, because no
 /// The retry delay if each attempt uploads a plugin. It is longer than `RETRY_DELAY`, because a node may compile the
 /// plugin each time.
 const UPLOAD_RETRY_DELAY: Duration = Duration::from_secs(5);
+const MISSING_GROUPS_REMEDY: &str = "the tenant has no Nacos groups, so the gateway keeps serving its cache; restore them, \
+    or restart the gateway to create empty ones";
 const FINALIZE_REMEDY: &str = "the built-in plugins need a finalized cluster: start all nodes with the gateway's \
     release, then run `quorate cluster finalize`";
 
@@ -79,10 +82,14 @@ impl DataKind {
 /// Creates the missing groups, retrying while the cluster is unavailable. Returns the tenant's partitioning.
 /// `wanted` applies only if the tenant has no Nacos groups yet.
 /// `report` receives the cause and the remedy of each wait.
+///
+/// If the gateway already `serves_cache` when the cluster first answers, nothing is created. The cluster may have been
+/// replaced, and empty groups would take away the clients' data before it is restored.
 pub(crate) async fn set_up(
     client: &Client,
     tenant: &str,
     wanted: Partitioning,
+    serves_cache: &AtomicBool,
     report: impl Fn(String),
 ) -> Result<Partitioning, ClientError> {
     let report = |obstacle: &str| {
@@ -90,8 +97,17 @@ pub(crate) async fn set_up(
         tracing::warn!("{message}");
         report(message);
     };
+    let mut may_create = None;
     loop {
-        let mut attempt = pin!(create_missing(client, tenant, wanted));
+        let mut attempt = pin!(async {
+            if may_create != Some(true) {
+                let groups = client.list_groups(Some(tenant)).await?;
+                if !*may_create.get_or_insert(!serves_cache.load(Ordering::Relaxed)) {
+                    return Ok(Partitioning::from_groups(&groups));
+                }
+            }
+            create_missing(client, tenant, wanted).await.map(Some)
+        });
         let result = loop {
             match timeout(SLOW_ATTEMPT_PERIOD, &mut attempt).await {
                 Ok(result) => break result,
@@ -106,7 +122,9 @@ pub(crate) async fn set_up(
             // Keep waiting, because a new cluster enables its newest features (finalizes) by itself when its
             // last node starts.
             Err(error) if needs_finalization(&error) => (FINALIZE_REMEDY.to_owned(), UPLOAD_RETRY_DELAY),
-            result => return result,
+            Err(error) => return Err(error),
+            Ok(Some(partitioning)) => return Ok(partitioning),
+            Ok(None) => (MISSING_GROUPS_REMEDY.to_owned(), UPLOAD_RETRY_DELAY),
         };
         report(&obstacle);
         sleep(delay).await;

@@ -120,7 +120,7 @@ impl Access {
             | Operation::Advertise { .. }
             | Operation::Publish { .. }
             | Operation::Close { .. }
-            | Operation::CloseAll { .. }
+            | Operation::TakeOver { .. }
             | Operation::LimitInstances { .. } => self.require_unlimited(),
         }
     }

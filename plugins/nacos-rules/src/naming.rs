@@ -225,10 +225,12 @@ pub enum Operation {
         /// The connection's ID at the gateway.
         connection: u64,
     },
-    /// Removes the instances of all connections of a gateway. Its lease and its instances with heartbeats remain.
-    CloseAll {
-        /// The gateway that held the connections.
+    /// Removes the instances of all connections under a gateway's former name, and moves those with heartbeats to its new lease.
+    TakeOver {
+        /// The gateway's current name.
         gateway: String,
+        /// Its former name.
+        former: String,
     },
     /// Registers an instance by its address, either as persistent or as kept alive by heartbeats.
     Register {

@@ -124,6 +124,22 @@ impl Registry<'_> {
         self.set_heartbeat(id, None);
     }
 
+    /// Lets another gateway's keep-alives judge the instances of one that sends no more.
+    pub(crate) fn move_heartbeats(&mut self, from_id: u32, to_id: u32) {
+        for pair in self.store.prefix(keys::HEARTBEAT_ROWS).collect::<Vec<_>>() {
+            let row = keys::read_number(&pair.key);
+            let mut heartbeats = decode_row(row, &pair.value);
+            for heartbeat in heartbeats.iter_mut().filter(|heartbeat| heartbeat.gateway_id == from_id) {
+                heartbeat.gateway_id = to_id;
+                // A live instance needs time to be heard again, but that must not revive an unhealthy one.
+                if !heartbeat.is_unhealthy {
+                    heartbeat.last_heartbeat_s = to_seconds(self.clock.served_ms);
+                }
+            }
+            self.store_row(row, &pair.value, &heartbeats);
+        }
+    }
+
     /// Records the heartbeats that a gateway reports, and updates the health of every instance that has
     /// recovered or timed out. Returns the reported IDs that belong to no instance.
     pub(crate) fn record_heartbeats(

@@ -3,7 +3,9 @@
 
 use crate::budget::Budget;
 use crate::keys::{self, Owner};
-use crate::record::{HeartbeatTarget, Override, OwnedAddresses, PublishedInstance, parse, read, to_json};
+use crate::record::{
+    Expiration, HeartbeatTarget, Override, OwnedAddresses, PublishedInstance, parse, read, to_json,
+};
 use crate::registry::Registry;
 use nacos_rules::naming::{
     Address, Answer, INSTANCES_MAX, Instance, Refusal, Refused, ServiceName, check_metadata, check_weight,
@@ -14,6 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// After a gateway has been silent for this long, its registration of an address is dropped as soon as
 /// another gateway publishes or withdraws that address.
 const SILENT_GATEWAY_MS: u64 = 15_000;
+/// A gateway's silence is measured at the keep-alives of the others, so it shows up to this much later.
+const KEEP_ALIVE_INTERVAL_MS: u64 = 5_000;
 
 /// The times without a heartbeat after which an instance becomes unhealthy, and is removed.
 #[derive(Clone, Copy, Debug)]
@@ -71,6 +75,20 @@ impl Registry<'_> {
                 _ => newest_other = Some(published),
             }
         }
+        if let Owner::Connection { gateway, .. } = owner
+            && instance.is_none()
+            && let Some(position) = stored.iter().position(|(key, _)| *key == own_key)
+        {
+            // The client has probably moved here from the gateways of older copies, which may not count as silent yet.
+            let others = stored[..position].iter().filter_map(|(_, older)| older.gateway.as_deref());
+            let delay_ms =
+                others.filter(|other| *other != gateway).map(|other| self.ms_until_silent(other)).max();
+            if let Some(delay_ms) = delay_ms {
+                let (address, older_than) = (Some(address.clone()), Some(stored[position].1.order));
+                let expiration = Expiration { service: service.clone(), address, older_than };
+                self.schedule_expiry_after(delay_ms, &own_key, &expiration);
+            }
+        }
         let own = instance.map(|instance| self.next_registration(owner, instance));
         match &own {
             Some(own) => self.store.put(own_key, to_json(own)),
@@ -104,7 +122,29 @@ impl Registry<'_> {
     }
 
     fn is_silent(&self, gateway: &str) -> bool {
-        self.lease(gateway).is_none_or(|lease| lease.served_ms + SILENT_GATEWAY_MS <= self.clock.served_ms)
+        self.ms_until_silent(gateway) == 0
+    }
+
+    /// Returns the time after which a gateway counts as silent, if it sends no further keep-alive.
+    fn ms_until_silent(&self, gateway: &str) -> u64 {
+        let silent_at_ms = self.lease(gateway).map_or(0, |lease| lease.served_ms + SILENT_GATEWAY_MS);
+        match silent_at_ms.saturating_sub(self.clock.served_ms) {
+            0 => 0,
+            left_ms => left_ms + KEEP_ALIVE_INTERVAL_MS,
+        }
+    }
+
+    /// Removes the registrations of an address that precede `order` and belong to silent gateways.
+    pub(crate) fn remove_silent_copies(&mut self, service: &ServiceName, address: &Address, order: u64) {
+        for (key, copy) in registrations(self.store, service, address, &mut self.budget) {
+            if let Some(gateway) = &copy.gateway
+                && copy.order < order
+                && self.is_silent(gateway)
+            {
+                let owner = Owner::Connection { gateway, connection: keys::read_connection(&key) };
+                self.update_address(service, address, owner, None, None);
+            }
+        }
     }
 
     /// Replaces the instances that a connection publishes for a service.

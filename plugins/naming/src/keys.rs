@@ -13,7 +13,7 @@
 //! | `x`, a prefix of `o` keys | the key at which the removal of those records continues, or empty |
 //! | `n` heartbeat ID | `HeartbeatTarget`: the instance with that ID |
 //! | `b` heartbeat ID / 1000 | a row of heartbeat times: see `heartbeats` |
-//! | `e` time, an `s`, `m` or `d` key | `Expiration`: the record that may expire at that time |
+//! | `e` time, an `s`, `m`, `d` or `i` key | `Expiration`: the record that may expire at that time |
 //! | `a` namespace, canonical IP, SERVICE ADDRESS | one byte: whether the instance is healthy; see `index` |
 //! | `u` namespace | `Totals` |
 //! | `q` namespace | the limit on instances |

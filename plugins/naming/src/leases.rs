@@ -136,6 +136,15 @@ impl Registry<'_> {
         }
     }
 
+    pub(crate) fn take_over(&mut self, gateway: &str, former: &str) -> Result<(), Refused> {
+        let lease = self.require_lease(gateway)?;
+        if let Some(former_lease) = self.lease(former) {
+            self.move_heartbeats(former_lease.number, lease.number);
+            self.close_connections(former, None);
+        }
+        Ok(())
+    }
+
     /// Removes the instances that a gateway's closed connection published, or with `None` those of all its connections.
     pub(crate) fn close_connections(&mut self, gateway: &str, connection: Option<u64>) {
         self.store.put(keys::expired_owner(&keys::owned_by(gateway, connection)), []);

@@ -36,7 +36,7 @@ impl Registry<'_> {
                 self.publish(&gateway, connection, &service, instances)?;
             }
             Operation::Close { gateway, connection } => self.close_connections(&gateway, Some(connection)),
-            Operation::CloseAll { gateway } => self.close_connections(&gateway, None),
+            Operation::TakeOver { gateway, former } => self.take_over(&gateway, &former)?,
             Operation::Register { service, instance, gateway, unhealthy_after_s, gone_after_s } => {
                 check_service_name(&service)?;
                 if self.is_superseded(&service, &instance.ip, instance.port, accepted_ms) {

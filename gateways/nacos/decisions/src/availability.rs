@@ -21,19 +21,25 @@ pub enum Phase {
 
 /// The number of ticks since a group last answered a request that needs a quorum.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Silence(u32);
+pub struct Silence {
+    ticks: u32,
+    /// Whether the gateway started from its cache, and the group has not answered since. No client waits for an election yet, but
+    /// load balancers wait for the gateway, so the outage begins sooner.
+    has_only_cache: bool,
+}
 
 impl Silence {
-    pub const OUTAGE: Self = Self(OUTAGE_TICKS);
+    pub const OUTAGE: Self = Self { ticks: OUTAGE_TICKS, has_only_cache: false };
+    pub const FROM_CACHE: Self = Self { ticks: 0, has_only_cache: true };
 
     pub fn after_tick(self) -> Self {
-        Self(self.0.saturating_add(1))
+        Self { ticks: self.ticks.saturating_add(1), ..self }
     }
 
     pub fn phase(self) -> Phase {
-        match self.0 {
+        match self.ticks {
             0..SUSPECT_TICKS => Phase::Available,
-            SUSPECT_TICKS..OUTAGE_TICKS => Phase::Suspect,
+            SUSPECT_TICKS..OUTAGE_TICKS if !self.has_only_cache => Phase::Suspect,
             _ => Phase::Outage,
         }
     }

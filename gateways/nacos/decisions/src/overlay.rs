@@ -206,30 +206,27 @@ impl<Sender> Overlay<Sender> {
         self.bytes_by_namespace.insert(service.namespace.clone(), in_namespace);
         self.sequence += 1;
         let entry = Entry { change, sender, accepted_ms, sequence: self.sequence, bytes };
-        let owners = self.services.entry(service.clone()).or_default();
-        // A former connection's change can outlast this one, and must not hide its instances then.
-        if !matches!(owner, Owner::Former(..)) {
-            let formers =
-                owners.range_mut(Owner::Former(String::new(), 0)..Owner::Heartbeat(String::new(), 0));
-            for (_, former) in formers {
-                if let Change::Publish { withdrawn, .. } = &mut former.change {
-                    for instance in entry.change.instances() {
-                        withdrawn.remove(&instance.address());
-                    }
-                }
-            }
-        }
-        owners.insert(owner, entry);
+        self.services.entry(service.clone()).or_default().insert(owner, entry);
         Ok(())
     }
 
     /// Removes a change that the registry has answered, unless a newer one has replaced it.
     pub fn settle(&mut self, service: &ServiceName, owner: &Owner, sequence: u64) {
         let Some(owners) = self.services.get_mut(service) else { return };
-        let Some(&Entry { bytes, .. }) = owners.get(owner).filter(|entry| entry.sequence == sequence) else {
+        if owners.get(owner).is_none_or(|entry| entry.sequence != sequence) {
             return;
-        };
-        owners.remove(owner);
+        }
+        let Some(Entry { change, bytes, .. }) = owners.remove(owner) else { return };
+        // These addresses have a new owner, so a former connection must neither hide them nor wait for them.
+        let addresses: BTreeSet<_> = change.instances().iter().map(Instance::address).collect();
+        for (_, former) in
+            owners.range_mut(Owner::Former(String::new(), 0)..Owner::Heartbeat(String::new(), 0))
+        {
+            if let Change::Publish { instances, withdrawn } = &mut former.change {
+                withdrawn.retain(|address| !addresses.contains(address));
+                instances.retain(|instance| !addresses.contains(&instance.address()));
+            }
+        }
         if owners.is_empty() {
             self.services.remove(service);
         }

@@ -176,6 +176,20 @@ mod tests {
     }
 
     #[test]
+    fn former_connection_is_withdrawn_as_soon_as_its_client_has_registered_again() {
+        let (mut known, service) = (Known::default(), view(0, &[]).service);
+        for owner in [Owner::Former("old".to_owned(), 7), Owner::Connection(1)] {
+            known.overlay.record(&service, owner, publish(&[1], &[2]), (), 0).unwrap();
+        }
+        let recovery = Recovery { since: Duration::ZERO, had_silent_gateways_at: Duration::ZERO };
+        for expected in [Owner::Connection(1), Owner::Former("old".to_owned(), 7)] {
+            let [(_, owner, entry)] = known.plan(recovery, Duration::ZERO).submissions.try_into().unwrap();
+            assert_eq!(owner, expected);
+            known.overlay.settle(&service, &owner, entry.sequence);
+        }
+    }
+
+    #[test]
     fn expired_registration_waits_for_the_verdict_of_the_registry() {
         let (mut known, (owner, change), at) = (Known::default(), register(1), Duration::from_secs);
         known.overlay.record(&view(0, &[]).service, owner, change, (), 0).unwrap();

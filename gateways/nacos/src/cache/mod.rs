@@ -58,6 +58,7 @@ impl Snapshot {
     /// Fills a new gateway that has the same partitioning.
     pub(crate) fn restore(self, gateway: &Gateway) {
         *gateway.callers.trust() = Trust::restore(self.callers);
+        gateway.callers.groups.iter().for_each(|group| group.start_from_cache());
         for ((naming, configs), (saved_naming, saved_configs)) in gateway.partitions().zip(self.partitions) {
             naming.restore(saved_naming);
             configs.restore(saved_configs);

@@ -119,7 +119,8 @@ pub(crate) async fn import(
     let (nodes, token) = (arguments.nodes()?, arguments.token()?);
     let client = nodes.client(token.as_ref().map(Secret::reveal))?;
     let callers = Callers::new(nodes.into_environment(), token.as_ref()).map_err(ImportError::Link)?;
-    let partitioning = set_up(&client, &arguments.tenant, arguments.partitioning(), drop).await?;
+    let partitioning =
+        set_up(&client, &arguments.tenant, arguments.partitioning(), &false.into(), drop).await?;
     let connections_max = arguments.connections_max();
     let gateway =
         Gateway::new(callers, &arguments.tenant, partitioning, connections_max, CancellationToken::new());

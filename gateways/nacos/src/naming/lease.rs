@@ -38,7 +38,7 @@ impl Naming {
                     biased;
                     is_complete = self.republish_all(connections) => {
                         if is_complete {
-                            self.close_all(&writer, names.range(1..)).await;
+                            self.take_over(&writer, names.range(1..)).await;
                         }
                     }
                     () = self.renew_until_lost(&writer) => continue,
@@ -142,12 +142,11 @@ impl Naming {
         });
     }
 
-    /// Removes what is left under former names. A restored group has the instances of clients that have exited since.
-    async fn close_all(&self, writer: &Writer, names: impl Iterator<Item = &String>) {
+    /// Cleans up what is left under former names. A restored group has the instances of clients that have exited since.
+    async fn take_over(&self, writer: &Writer, names: impl Iterator<Item = &String>) {
         for name in names {
-            if let Err(refusal) =
-                self.send_checked(writer, &Operation::CloseAll { gateway: name.clone() }).await
-            {
+            let take_over = Operation::TakeOver { gateway: self.gateway_name(), former: name.clone() };
+            if let Err(refusal) = self.send_checked(writer, &take_over).await {
                 tracing::info!(
                     "instances under the gateway's former names stay until those leases expire: {refusal}"
                 );

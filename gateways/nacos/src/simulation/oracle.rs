@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | No answer denies what the gateway could know of, and a revocation that it could have learned is final | [`State::expectations`] |
 //! | No dead instance becomes healthy, and no earlier wish undoes a later one | [`check_registry`], [`check_shown`] |
-//! | A closed port is noticed soon, and a gateway that refuses everyone is not ready | [`monitor`] |
+//! | A closed port is noticed soon, a gateway that refuses everyone is not ready, and one that serves its cache is | [`monitor`] |
 //! | After recovery, all gateways and subscribers agree with the last wishes | [`check_agreement`] |
 
 use super::clients::{
@@ -77,6 +77,8 @@ pub(super) struct Oracle {
 #[derive(Default)]
 pub(super) struct Knowledge {
     started: Duration,
+    /// Whether it started with a cache, and has not reached a quorum since.
+    has_only_cache: bool,
     connected_since: Option<Duration>,
     /// It must not contradict what happened before this time. `Duration::MAX` if it has nothing to go on at all.
     informed: Duration,
@@ -95,10 +97,18 @@ impl Knowledge {
         let informed = if has_cache { saved.min().unwrap_or_default() } else { Duration::MAX };
         let mut shown = std::mem::take(&mut self.shown);
         shown.retain(|_, since| has_cache && since.is_some_and(|since| since + SAVING < end));
-        *self = Self { started: now, informed, history: vec![(now, informed)], shown, connected_since: None };
+        *self = Self {
+            started: now,
+            informed,
+            history: vec![(now, informed)],
+            shown,
+            connected_since: None,
+            has_only_cache: has_cache,
+        };
     }
 
     fn tick(&mut self, is_connected: bool, now: Duration) {
+        self.has_only_cache &= !is_connected;
         self.connected_since = is_connected.then(|| self.connected_since.unwrap_or(now));
         match self.connected_since {
             Some(since) if now >= since + LEARNING => self.informed = now.saturating_sub(LEARNING),
@@ -249,9 +259,14 @@ pub(super) async fn monitor(world: Arc<World>) {
             let State { slots, cluster, .. } = &mut *state;
             let slot = &mut slots[running.slot];
             slot.knowledge.tick(!slot.is_cut_off && cluster.health == Health::Quorum, now);
-            let Knowledge { informed, started, .. } = slot.knowledge;
+            let Knowledge { informed, started, has_only_cache, .. } = slot.knowledge;
             let refuses_everyone =
                 informed == Duration::MAX && now > started + OUTAGE && cluster.revoked.contains_key(&None);
+            let serves_cache =
+                has_only_cache && now > started + LEARNING && !running.gateway.callers.admits_nobody();
+            state.require(now, is_ready || !serves_cache, || {
+                format!("gateway {} serves its cache, but is not ready", running.slot)
+            });
             state.require(now, !(is_ready && refuses_everyone), || {
                 format!("gateway {} is ready, but knows no token", running.slot)
             });

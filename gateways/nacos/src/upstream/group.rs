@@ -140,6 +140,10 @@ impl Group {
         self.update(|_| Silence::default());
     }
 
+    pub(crate) fn start_from_cache(&self) {
+        self.update(|_| Silence::FROM_CACHE);
+    }
+
     pub(crate) fn assume_outage(&self) {
         self.update(|_| Silence::OUTAGE);
     }

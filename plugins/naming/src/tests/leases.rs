@@ -19,7 +19,7 @@ fn instances_of_a_connection_are_replaced_on_publish_and_removed_on_close() {
 }
 
 #[test]
-fn closing_all_connections_spares_the_lease_and_other_gateways() {
+fn take_over_closes_former_connections_and_judges_former_heartbeats() {
     let mut naming = naming();
     publish(&mut naming, 1, "a", &[80, 81]);
     publish(&mut naming, 2, "a", &[82]);
@@ -30,10 +30,34 @@ fn closing_all_connections_spares_the_lease_and_other_gateways() {
     let with_heartbeats = json!({ "register": { "gateway": "g", "service": { "name": "a" },
         "instance": { "ip": "10.0.0.1", "port": 84 } } });
     apply(&mut naming, &with_heartbeats);
-    assert_eq!(apply(&mut naming, &json!({ "close-all": { "gateway": "g" } })), json!("done"));
+    assert_eq!(
+        apply(&mut naming, &json!({ "take-over": { "gateway": "g2", "former": "g" } })),
+        json!("done")
+    );
     assert_eq!(ports(&mut naming, "a"), "80 84");
-    publish(&mut naming, 3, "a", &[83]);
-    assert_eq!(ports(&mut naming, "a"), "80 83 84");
+    for expected in ["80 84u", "80"] {
+        advance_time(&mut naming, 15_000, &["g2"], "");
+        assert_eq!(ports(&mut naming, "a"), expected);
+    }
+}
+
+#[test]
+fn client_that_moves_and_exits_leaves_no_copy_at_a_dead_gateway() {
+    // The times between the move and the exit, and after the exit.
+    for (gateways, before_ms, after_ms, expected) in
+        [(&["h"][..], 0, 20_000, ""), (&["h"], 15_000, 5000, ""), (&["g", "h"], 0, 30_000, "80")]
+    {
+        let mut naming = naming();
+        apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
+        publish(&mut naming, 1, "a", &[80]);
+        let moved = json!({ "publish": { "gateway": "h", "connection": 1, "service": { "name": "a" },
+            "instances": [{ "ip": "10.0.0.1", "port": 80 }] } });
+        apply(&mut naming, &moved);
+        advance_time(&mut naming, before_ms, gateways, "");
+        apply(&mut naming, &json!({ "close": { "gateway": "h", "connection": 1 } }));
+        advance_time(&mut naming, after_ms, gateways, "");
+        assert_eq!(ports(&mut naming, "a"), expected, "{gateways:?} {before_ms}");
+    }
 }
 
 #[test]

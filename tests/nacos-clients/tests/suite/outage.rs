@@ -213,6 +213,33 @@ async fn cache_does_not_revive_a_revoked_token_and_gateway_without_one_is_not_re
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn gateway_that_serves_its_cache_creates_no_groups_in_a_replacement_cluster() {
+    let mut deployment = Deployment::start_node().await;
+    let [cache, archive] =
+        ["cache", "archive"].map(|name| deployment.cluster.directory().join(name).display().to_string());
+    deployment.add_gateways(&[&["--cache-dir", &cache]]).await;
+    let (port, path) = (deployment.port(0), "/v1/cs/configs?dataId=app");
+    wait_for_response(port, "POST", &format!("{path}&content=kept"), "true").await;
+    wait_for_response(port, "GET", path, "kept").await;
+    deployment.run_as_admin(&["backup", "create", &archive, "--cluster", "--no-encryption"]);
+    deployment.stop_gateway(0);
+    deployment.cluster.node_mut(1).kill();
+    deployment.restart_gateway(0).await;
+
+    fs::remove_dir_all(deployment.cluster.node(1).data_directory()).expect("the data is deleted");
+    deployment.cluster.node_mut(1).start();
+    let waits = wait::until("the gateway waits for its groups", WAIT_TIMEOUT, async || {
+        let logs = deployment.logs();
+        if logs.contains("keeps serving its cache") { Ok(()) } else { Err(logs) }
+    });
+    waits.await.unwrap_or_else(|error| panic!("{error}"));
+    wait_for_response(port, "GET", path, "kept").await;
+    deployment.run_as_admin(&["backup", "restore", &archive, "--cluster", "--no-encryption"]);
+    wait_for_response(port, "POST", "/v1/cs/configs?dataId=new&content=1", "true").await;
+    wait_for_response(port, "GET", path, "kept").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn programs_with_spring_call_a_provider_that_starts_without_a_quorum() {
     let program = match java("spring", "clients.Outage") {
         Ok(program) => program,
