@@ -108,8 +108,8 @@ pub(crate) struct Failure {
 pub(crate) enum Cause {
     /// No node was reachable, or there was no quorum.
     Outage,
-    /// A limit was exceeded. The text includes the remedy.
-    Limit(String),
+    /// A limit was exceeded, or the group is missing, paused or frozen. The text includes the remedy.
+    Refused(String),
     Other,
 }
 

@@ -8,6 +8,7 @@ use nacos_rules::config::{CONTENT_BYTES_MAX, LINE_BYTES_MAX};
 use nacos_rules::version::VERSION;
 use quorate_client::{Client, ClientError, Consistency, CreateGroupRequest, Group, GroupLimits, reason};
 use std::pin::pin;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -23,7 +24,7 @@ const SLOW_ATTEMPT_REMEDY: &str = "the tenant's groups are not ready, because no
 /// The retry delay if each attempt uploads a plugin. It is longer than `RETRY_DELAY`, because a node may compile the
 /// plugin each time.
 const UPLOAD_RETRY_DELAY: Duration = Duration::from_secs(5);
-const MISSING_GROUPS_REMEDY: &str = "the tenant has no Nacos groups, so the gateway keeps serving its cache; restore them, \
+const MISSING_GROUPS_REMEDY: &str = "the tenant lacks Nacos groups, so the gateway keeps serving its cache; restore them, \
     or restart the gateway to create empty ones";
 const FINALIZE_REMEDY: &str = "the built-in plugins need a finalized cluster: start all nodes with the gateway's \
     release, then run `quorate cluster finalize`";
@@ -97,13 +98,15 @@ pub(crate) async fn set_up(
         tracing::warn!("{message}");
         report(message);
     };
-    let mut may_create = None;
+    let may_create = OnceLock::new();
     loop {
         let mut attempt = pin!(async {
-            if may_create != Some(true) {
+            if may_create.get() != Some(&true) {
                 let groups = client.list_groups(Some(tenant)).await?;
-                if !*may_create.get_or_insert(!serves_cache.load(Ordering::Relaxed)) {
-                    return Ok(Partitioning::from_groups(&groups));
+                if !*may_create.get_or_init(|| !serves_cache.load(Ordering::Relaxed))
+                    && !is_complete(tenant, &groups)
+                {
+                    return Ok(None);
                 }
             }
             create_missing(client, tenant, wanted).await.map(Some)
@@ -122,6 +125,11 @@ pub(crate) async fn set_up(
             // Keep waiting, because a new cluster enables its newest features (finalizes) by itself when its
             // last node starts.
             Err(error) if needs_finalization(&error) => (FINALIZE_REMEDY.to_owned(), UPLOAD_RETRY_DELAY),
+            // A replacement cluster knows the gateway's token only after the restore.
+            Err(error) if may_create.get() != Some(&true) && serves_cache.load(Ordering::Relaxed) => (
+                format!("{error}; {}; until then, the gateway keeps serving its cache", error.cure),
+                UPLOAD_RETRY_DELAY,
+            ),
             Err(error) => return Err(error),
             Ok(Some(partitioning)) => return Ok(partitioning),
             Ok(None) => (MISSING_GROUPS_REMEDY.to_owned(), UPLOAD_RETRY_DELAY),
@@ -129,6 +137,15 @@ pub(crate) async fn set_up(
         report(&obstacle);
         sleep(delay).await;
     }
+}
+
+fn is_complete(tenant: &str, groups: &[Group]) -> bool {
+    let exists = |name: String| groups.iter().any(|group| group.name == name);
+    Partitioning::from_groups(groups).is_some_and(|partitioning| {
+        partitioning
+            .partitions()
+            .all(|partition| DataKind::ALL.into_iter().all(|kind| exists(partition.group_name(tenant, kind))))
+    })
 }
 
 async fn create_missing(

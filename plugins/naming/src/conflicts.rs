@@ -40,9 +40,6 @@ impl Registry<'_> {
         }
         let key = keys::deregistration(service, ip, port);
         self.store.put(&key, to_json(&Deregistration { accepted_ms, applied_ms: self.now_ms() }));
-        self.schedule_expiry(
-            &key,
-            &Expiration { service: service.clone(), address: Some(address), older_than: None },
-        );
+        self.schedule_expiry(&key, &Expiration { service: service.clone(), address: Some(address) });
     }
 }

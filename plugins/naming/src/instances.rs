@@ -3,9 +3,7 @@
 
 use crate::budget::Budget;
 use crate::keys::{self, Owner};
-use crate::record::{
-    Expiration, HeartbeatTarget, Override, OwnedAddresses, PublishedInstance, parse, read, to_json,
-};
+use crate::record::{HeartbeatTarget, Override, OwnedAddresses, PublishedInstance, parse, read, to_json};
 use crate::registry::Registry;
 use nacos_rules::naming::{
     Address, Answer, INSTANCES_MAX, Instance, Refusal, Refused, ServiceName, check_metadata, check_weight,
@@ -81,12 +79,15 @@ impl Registry<'_> {
         {
             // The client has probably moved here from the gateways of older copies, which may not count as silent yet.
             let others = stored[..position].iter().filter_map(|(_, older)| older.gateway.as_deref());
-            let delay_ms =
-                others.filter(|other| *other != gateway).map(|other| self.ms_until_silent(other)).max();
-            if let Some(delay_ms) = delay_ms {
-                let (address, older_than) = (Some(address.clone()), Some(stored[position].1.order));
-                let expiration = Expiration { service: service.clone(), address, older_than };
-                self.schedule_expiry_after(delay_ms, &own_key, &expiration);
+            let others: BTreeSet<_> = others.filter(|other| *other != gateway).collect();
+            if let Some(delay_ms) = others.into_iter().map(|other| self.ms_until_silent(other)).max() {
+                // The record is smaller than the withdrawn one, so the withdrawal also succeeds at the storage quota.
+                let at_ms = self.now_ms() + delay_ms;
+                self.store.put(
+                    keys::expiration(at_ms, &keys::published_at(service, address)),
+                    to_json(&stored[position].1.order),
+                );
+                self.wake_at(at_ms);
             }
         }
         let own = instance.map(|instance| self.next_registration(owner, instance));
@@ -136,14 +137,17 @@ impl Registry<'_> {
 
     /// Removes the registrations of an address that precede `order` and belong to silent gateways.
     pub(crate) fn remove_silent_copies(&mut self, service: &ServiceName, address: &Address, order: u64) {
-        for (key, copy) in registrations(self.store, service, address, &mut self.budget) {
-            if let Some(gateway) = &copy.gateway
-                && copy.order < order
-                && self.is_silent(gateway)
-            {
-                let owner = Owner::Connection { gateway, connection: keys::read_connection(&key) };
-                self.update_address(service, address, owner, None, None);
+        let stored = registrations(self.store, service, address, &mut self.budget);
+        let mut after = None;
+        for (key, copy) in &stored {
+            if copy.order < order && copy.gateway.as_ref().is_some_and(|gateway| self.is_silent(gateway)) {
+                self.store.delete(key);
+            } else {
+                after = Some(&copy.instance);
             }
+        }
+        if stored.last().map(|(_, newest)| &newest.instance) != after {
+            self.on_instance_changed(service, address, after);
         }
     }
 

@@ -13,7 +13,8 @@
 //! | `x`, a prefix of `o` keys | the key at which the removal of those records continues, or empty |
 //! | `n` heartbeat ID | `HeartbeatTarget`: the instance with that ID |
 //! | `b` heartbeat ID / 1000 | a row of heartbeat times: see `heartbeats` |
-//! | `e` time, an `s`, `m`, `d` or `i` key | `Expiration`: the record that may expire at that time |
+//! | `e` time, an `s`, `m` or `d` key | `Expiration`: the record that may expire at that time |
+//! | `e` time, `i` SERVICE ADDRESS | the `order` of a withdrawn registration: older copies at silent gateways expire at that time |
 //! | `a` namespace, canonical IP, SERVICE ADDRESS | one byte: whether the instance is healthy; see `index` |
 //! | `u` namespace | `Totals` |
 //! | `q` namespace | the limit on instances |
@@ -172,6 +173,11 @@ pub(crate) fn heartbeat_row(row: u64) -> Vec<u8> {
 
 pub(crate) fn expiration(at_ms: u64, record_key: &[u8]) -> Vec<u8> {
     [EXPIRATIONS, &at_ms.to_be_bytes(), record_key].concat()
+}
+
+/// Returns the address whose older copies an expiration concerns, if it is of that kind.
+pub(crate) fn read_expiring_address(key: &[u8]) -> Option<(ServiceName, Address)> {
+    read_address(key.get(EXPIRATIONS.len() + size_of::<u64>()..)?.strip_prefix(INSTANCES)?)
 }
 
 /// Decodes the number that follows the one-byte prefix of a key.

@@ -157,9 +157,6 @@ pub(crate) struct Expiration {
     pub(crate) service: ServiceName,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<Address>,
-    /// If set, only the address's registrations before this `order` are removed, and only those of silent gateways.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) older_than: Option<u64>,
 }
 
 /// Serializes a value as one line of JSON. This fails only for maps with non-string keys, which no record

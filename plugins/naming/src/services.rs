@@ -115,10 +115,7 @@ impl Registry<'_> {
         }
         service.clusters = clusters;
         if !service.is_configured() && service.empty_since_ms.is_some() {
-            self.schedule_expiry(
-                &keys::service(name),
-                &Expiration { service: name.clone(), address: None, older_than: None },
-            );
+            self.schedule_expiry(&keys::service(name), &Expiration { service: name.clone(), address: None });
         }
         self.changed.insert(name.clone());
         Ok(())
@@ -171,25 +168,17 @@ impl Registry<'_> {
             && let Some(service) = self.service(name)
         {
             service.empty_since_ms = Some(now_ms);
-            self.schedule_expiry(
-                &keys::service(name),
-                &Expiration { service: name.clone(), address: None, older_than: None },
-            );
+            self.schedule_expiry(&keys::service(name), &Expiration { service: name.clone(), address: None });
         }
     }
 
     pub(crate) fn schedule_override_expiry(&mut self, service: &ServiceName, address: &Address) {
-        let expiration =
-            Expiration { service: service.clone(), address: Some(address.clone()), older_than: None };
+        let expiration = Expiration { service: service.clone(), address: Some(address.clone()) };
         self.schedule_expiry(&keys::instance_override(service, address), &expiration);
     }
 
     pub(crate) fn schedule_expiry(&mut self, key: &[u8], expiration: &Expiration) {
-        self.schedule_expiry_after(UNUSED_RETENTION_MS, key, expiration);
-    }
-
-    pub(crate) fn schedule_expiry_after(&mut self, delay_ms: u64, key: &[u8], expiration: &Expiration) {
-        let at_ms = self.now_ms() + delay_ms;
+        let at_ms = self.now_ms() + UNUSED_RETENTION_MS;
         self.store.put(keys::expiration(at_ms, key), to_json(expiration));
         self.wake_at(at_ms);
     }
@@ -216,11 +205,12 @@ impl Registry<'_> {
             self.clock.ended_ms = keys::read_number(&pair.key);
             let has_expired =
                 |since_ms: Option<u64>| since_ms.is_some_and(|since| since + UNUSED_RETENTION_MS <= now_ms);
+            if let Some((service, address)) = keys::read_expiring_address(&pair.key) {
+                self.remove_silent_copies(&service, &address, parse(&pair.value).unwrap_or(0));
+                continue;
+            }
             match parse::<Expiration>(&pair.value) {
-                Some(Expiration { service, address: Some(address), older_than: Some(order) }) => {
-                    self.remove_silent_copies(&service, &address, order);
-                }
-                Some(Expiration { service, address: Some(address), .. }) => {
+                Some(Expiration { service, address: Some(address) }) => {
                     let key = keys::deregistration(&service, &address.ip, address.port);
                     if has_expired(read::<Deregistration>(self.store, &key).map(|last| last.applied_ms)) {
                         self.store.delete(&key);
@@ -232,7 +222,7 @@ impl Registry<'_> {
                         self.store.delete(&key);
                     }
                 }
-                Some(Expiration { service: name, address: None, .. }) => {
+                Some(Expiration { service: name, address: None }) => {
                     let is_unused =
                         |service: &Service| !service.is_configured() && has_expired(service.empty_since_ms);
                     if self.service(&name).as_ref().is_some_and(is_unused) {

@@ -23,8 +23,8 @@ pub enum Phase {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Silence {
     ticks: u32,
-    /// Whether the gateway started from its cache, and the group has not answered since. No client waits for an election yet, but
-    /// load balancers wait for the gateway, so the outage begins sooner.
+    /// Whether the gateway started from its cache, and the group has not answered since. It is not ready until it has a lease
+    /// or an outage, so the outage begins without waiting for an election.
     has_only_cache: bool,
 }
 

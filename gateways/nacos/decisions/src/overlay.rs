@@ -217,19 +217,10 @@ impl<Sender> Overlay<Sender> {
             return;
         }
         let Some(Entry { change, bytes, .. }) = owners.remove(owner) else { return };
-        // These addresses have a new owner, so a former connection must neither hide them nor wait for them.
-        let addresses: BTreeSet<_> = change.instances().iter().map(Instance::address).collect();
-        for (_, former) in
-            owners.range_mut(Owner::Former(String::new(), 0)..Owner::Heartbeat(String::new(), 0))
-        {
-            if let Change::Publish { instances, withdrawn } = &mut former.change {
-                withdrawn.retain(|address| !addresses.contains(address));
-                instances.retain(|instance| !addresses.contains(&instance.address()));
-            }
-        }
         if owners.is_empty() {
             self.services.remove(service);
         }
+        self.confirm(service, change.instances());
         self.bytes -= bytes;
         self.sequence += 1;
         if let Some((namespace, used)) = self.bytes_by_namespace.remove_entry(&service.namespace)
@@ -237,6 +228,25 @@ impl<Sender> Overlay<Sender> {
         {
             self.bytes_by_namespace.insert(namespace, used - bytes);
         }
+    }
+
+    /// Records that the registry has these instances, so that former connections neither hide them nor wait for them. Returns
+    /// whether the service has such a connection.
+    pub fn confirm(&mut self, service: &ServiceName, confirmed: &[Instance]) -> bool {
+        let Some(owners) = self.services.get_mut(service) else { return false };
+        let addresses: BTreeSet<_> = confirmed.iter().map(Instance::address).collect();
+        let mut has_former = false;
+        for (_, former) in
+            owners.range_mut(Owner::Former(String::new(), 0)..Owner::Heartbeat(String::new(), 0))
+        {
+            if let Change::Publish { instances, withdrawn } = &mut former.change {
+                withdrawn.retain(|address| !addresses.contains(address));
+                instances.retain(|instance| !addresses.contains(&instance.address()));
+                has_former = true;
+            }
+        }
+        self.sequence += u64::from(has_former);
+        has_former
     }
 
     /// Records a heartbeat. Returns the instance's interval in milliseconds, if it is registered here.

@@ -12,7 +12,8 @@
 //! | 75 s | The registry misses its heartbeats | Unhealthy | Nothing |
 //! | 90 s | The registry removes it, so the change is dropped | Nothing | Nothing |
 //!
-//! Had the registry still called it healthy at 85 s, it would be alive, and the change would be submitted.
+//! Had the registry still called it healthy at 85 s, it would be alive, and the change would be submitted, unless it is from the
+//! cache file.
 
 use crate::overlay::{Change, Entry, Liveness, Owner};
 use crate::services::Known;

@@ -188,7 +188,7 @@ impl Naming {
             // Only quota errors need handling, because any other refusal also occurred when the client first
             // published these instances. A receive error means that the client has disconnected.
             while let Ok(answer) = receiver.await {
-                is_complete &= matches!(answer, Ok((Answer::Done, _)));
+                let is_accepted = matches!(answer, Ok((Answer::Done, _)));
                 if matches!(&answer, Ok((Answer::Refused(refused), _)) if refused.over_limit)
                     || answer.is_err_and(|refusal| refusal.kind == RefusalKind::OverQuota)
                 {
@@ -197,13 +197,17 @@ impl Naming {
                     connection.close();
                     break;
                 }
+                is_complete &= is_accepted;
                 // The client's own updates use a different queue, so this operation may have overwritten a
                 // newer one.
                 let newest = connection.published_instances(&service);
                 if newest == sent {
                     break;
                 }
-                let Ok(next) = self.publish_for(&connection, &service, newest.clone()).await else { break };
+                let Ok(next) = self.publish_for(&connection, &service, newest.clone()).await else {
+                    is_complete &= connection.closed().is_cancelled();
+                    break;
+                };
                 (sent, receiver) = (newest, next);
             }
         }

@@ -63,7 +63,10 @@ impl Naming {
         let not_ready = || RefusalKind::Unavailable.with_message("the cluster has not responded yet");
         // A gateway that starts in an outage accepts registrations before it has a lease.
         let is_starting = !has_name && !self.group.has_had_outage();
-        refusal.or_else(|| is_starting.then(not_ready))
+        // A missing or paused group concerns all gateways, and they serve its last known data as in an outage.
+        let is_shared =
+            |refusal: &Refusal| refusal.kind == RefusalKind::Unavailable && self.group.obstacle().is_some();
+        refusal.filter(|refusal| !is_shared(refusal)).or_else(|| is_starting.then(not_ready))
     }
 
     /// Returns the quota error that prevents acquiring a lease, if any. In that case, the registry has no

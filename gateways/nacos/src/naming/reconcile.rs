@@ -58,7 +58,12 @@ impl Naming {
         if !self.is_deferred(service, &owner)
             && let Some(answer) = self.group.while_available(submit()).await
         {
-            return answer.map(Some);
+            let (answer, mut known) = (answer?, self.known.lock());
+            if known.overlay.confirm(service, change.instances()) {
+                known.touch(service, self.group.environment.unix_ms());
+                self.push(service, |_| true);
+            }
+            return Ok(Some(answer));
         }
         permission()?;
         let is_persistent = self.is_persistent(identity, service).await?;

@@ -127,6 +127,7 @@ async fn disturb(world: &Arc<World>) {
         }
         _ => {}
     }
+    world.lock().record_contacts();
     world.pause(0..16_000).await;
 }
 
@@ -140,6 +141,7 @@ async fn maintain(world: &Arc<World>) {
                 start(world, slot);
             }
         }
+        world.lock().record_contacts();
         world.pause(1000..3000).await;
         let cluster = &mut world.lock().cluster;
         for group in
@@ -158,6 +160,7 @@ pub(super) async fn run(world: Arc<World>) {
         }
         set_health(&world, Health::Quorum);
         world.lock().slots.iter_mut().for_each(|slot| slot.is_cut_off = false);
+        world.lock().record_contacts();
         pending::<()>().await;
     };
     tokio::join!(faults, maintain(&world));

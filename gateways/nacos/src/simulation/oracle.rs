@@ -108,7 +108,6 @@ impl Knowledge {
     }
 
     fn tick(&mut self, is_connected: bool, now: Duration) {
-        self.has_only_cache &= !is_connected;
         self.connected_since = is_connected.then(|| self.connected_since.unwrap_or(now));
         match self.connected_since {
             Some(since) if now >= since + LEARNING => self.informed = now.saturating_sub(LEARNING),
@@ -128,6 +127,13 @@ fn version_and_health(instance: &Instance) -> (u32, bool) {
 }
 
 impl State {
+    /// Call it after every change of a gateway's connection, because a quorum can last less than a tick.
+    pub(super) fn record_contacts(&mut self) {
+        for slot in &mut self.slots {
+            slot.knowledge.has_only_cache &= slot.is_cut_off || self.cluster.health != Health::Quorum;
+        }
+    }
+
     pub(super) fn require(&mut self, now: Duration, holds: bool, violation: impl FnOnce() -> String) {
         if !holds && self.oracle.violation.is_none() {
             let violation = format!("at {:.3} s, {}", now.as_secs_f64(), violation());

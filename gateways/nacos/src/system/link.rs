@@ -12,6 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tonic::Code;
 
+const MISSING_GROUP_REMEDY: &str = "undelete or restore it, or restart a gateway to create an empty one";
+
 /// Returns whether a request failed for lack of a reachable node or a quorum.
 pub(crate) fn is_outage(error: &ClientError) -> bool {
     match error.reason.as_str() {
@@ -25,7 +27,12 @@ impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
         let cause = match error.code {
             _ if is_outage(&error) => Cause::Outage,
-            Code::ResourceExhausted => Cause::Limit(format!("{}; {}", error.message, error.cure)),
+            Code::NotFound => Cause::Refused(format!("{}; {MISSING_GROUP_REMEDY}", error.message)),
+            _ if error.code == Code::ResourceExhausted
+                || [reason::PAUSED, reason::GROUP_FROZEN].contains(&error.reason.as_str()) =>
+            {
+                Cause::Refused(format!("{}; {}", error.message, error.cure))
+            }
             _ => Cause::Other,
         };
         Self { cause, refusal: error.into() }

@@ -45,8 +45,8 @@ pub(crate) struct Group {
     available_since: Guarded<Duration>,
     has_had_outage: AtomicBool,
     pub(crate) watermark: Guarded<Watermark>,
-    /// The limit that causes the current silence, with its remedy.
-    exceeded_limit: Guarded<Option<String>>,
+    /// The refusal that causes the current silence, with its remedy.
+    silence_cause: Guarded<Option<String>>,
     /// Why the cluster has refused the last probe, for example because the group is paused or deleted.
     probe_refusal: Guarded<Option<String>>,
     stale_read_failed: Guarded<Option<Duration>>,
@@ -62,7 +62,7 @@ impl Group {
             available_since: Guarded::default(),
             has_had_outage: AtomicBool::new(false),
             watermark: Guarded::default(),
-            exceeded_limit: Guarded::default(),
+            silence_cause: Guarded::default(),
             probe_refusal: Guarded::default(),
             stale_read_failed: Guarded::default(),
             optional_reads: Semaphore::new(OPTIONAL_READS_MAX),
@@ -77,8 +77,8 @@ impl Group {
         self.has_had_outage.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn exceeded_limit(&self) -> Option<String> {
-        self.exceeded_limit.lock().clone().filter(|_| self.phase() != Phase::Available)
+    pub(crate) fn silence_cause(&self) -> Option<String> {
+        self.silence_cause.lock().clone().filter(|_| self.phase() != Phase::Available)
     }
 
     /// Returns why the gateway serves the group's last known data, if it does.
@@ -87,7 +87,7 @@ impl Group {
             Phase::Available => self.probe_refusal.lock().clone(),
             Phase::Suspect => None,
             Phase::Outage => Some(
-                self.exceeded_limit()
+                self.silence_cause()
                     .unwrap_or_else(|| format!("the cluster is unavailable for {}", self.name)),
             ),
         }
@@ -136,7 +136,7 @@ impl Group {
     }
 
     pub(crate) fn record_answer(&self) {
-        *self.exceeded_limit.lock() = None;
+        *self.silence_cause.lock() = None;
         self.update(|_| Silence::default());
     }
 
@@ -173,7 +173,7 @@ impl Group {
         tokio::join!(count, probe, self.diagnose_silences(identity));
     }
 
-    /// Finds out whether a limit causes a silence. A probe cannot tell before the outage begins, because the
+    /// Finds out whether a refusal causes a silence. A probe cannot tell before the outage begins, because the
     /// client retries a rate-limited query until its deadline. Never returns.
     async fn diagnose_silences(&self, identity: &Identity) {
         loop {
@@ -185,8 +185,8 @@ impl Group {
                 .await
             {
                 Ok(_) => self.record_answer(),
-                Err(Failure { cause: Cause::Limit(limit), .. }) => *self.exceeded_limit.lock() = Some(limit),
-                Err(_) => *self.exceeded_limit.lock() = None,
+                Err(Failure { cause: Cause::Refused(cause), .. }) => *self.silence_cause.lock() = Some(cause),
+                Err(_) => *self.silence_cause.lock() = None,
             }
             self.sleep(PROBE_INTERVAL).await;
         }
@@ -218,8 +218,8 @@ impl Group {
 
     fn unavailable(&self, consequence: &str) -> Refusal {
         let name = &self.name;
-        RefusalKind::Unavailable.with_message(match self.exceeded_limit() {
-            Some(limit) => format!("{name} refuses requests, {consequence}: {limit}"),
+        RefusalKind::Unavailable.with_message(match self.silence_cause() {
+            Some(cause) => format!("{name} refuses requests, {consequence}: {cause}"),
             None => format!(
                 "{name} has no quorum or is unreachable, {consequence}; retry when the cluster is available"
             ),

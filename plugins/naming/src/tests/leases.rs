@@ -54,10 +54,41 @@ fn client_that_moves_and_exits_leaves_no_copy_at_a_dead_gateway() {
             "instances": [{ "ip": "10.0.0.1", "port": 80 }] } });
         apply(&mut naming, &moved);
         advance_time(&mut naming, before_ms, gateways, "");
+        let bytes = |naming: &Harness| {
+            naming.pairs().iter().map(|pair| pair.key.len() + pair.value.len()).sum::<usize>()
+        };
+        let before = bytes(&naming);
         apply(&mut naming, &json!({ "close": { "gateway": "h", "connection": 1 } }));
+        assert!(bytes(&naming) < before, "a tenant at its quota could not close the connection");
         advance_time(&mut naming, after_ms, gateways, "");
         assert_eq!(ports(&mut naming, "a"), expected, "{gateways:?} {before_ms}");
     }
+}
+
+#[test]
+fn withdrawal_spares_a_later_registration_at_a_gateway_that_then_falls_silent() {
+    let mut naming = naming();
+    apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
+    publish(&mut naming, 1, "a", &[80]);
+    for instances in [json!([{ "ip": "10.0.0.1", "port": 80 }]), json!([])] {
+        let publish =
+            json!({ "gateway": "h", "connection": 1, "service": { "name": "a" }, "instances": instances });
+        apply(&mut naming, &json!({ "publish": publish }));
+    }
+    publish(&mut naming, 2, "a", &[80]);
+    advance_time(&mut naming, 30_000, &["h"], "");
+    assert_eq!(ports(&mut naming, "a"), "80");
+}
+
+#[test]
+fn take_over_does_not_revive_an_unhealthy_instance() {
+    let mut naming = naming();
+    register(&mut naming, 80);
+    advance_time(&mut naming, 15_000, &["g"], "");
+    apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
+    apply(&mut naming, &json!({ "take-over": { "gateway": "h", "former": "g" } }));
+    advance_time(&mut naming, 5000, &["h"], "");
+    assert_eq!(ports(&mut naming, "a"), "80u");
 }
 
 #[test]

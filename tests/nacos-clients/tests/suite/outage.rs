@@ -214,13 +214,30 @@ async fn cache_does_not_revive_a_revoked_token_and_gateway_without_one_is_not_re
 
 #[tokio::test(flavor = "multi_thread")]
 async fn gateway_that_serves_its_cache_creates_no_groups_in_a_replacement_cluster() {
+    restore_lost_cluster(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gateway_that_serves_its_cache_waits_until_a_replacement_cluster_has_its_token() {
+    restore_lost_cluster(true).await;
+}
+
+async fn restore_lost_cluster(has_tokens: bool) {
     let mut deployment = Deployment::start_node().await;
-    let [cache, archive] =
-        ["cache", "archive"].map(|name| deployment.cluster.directory().join(name).display().to_string());
-    deployment.add_gateways(&[&["--cache-dir", &cache]]).await;
-    let (port, path) = (deployment.port(0), "/v1/cs/configs?dataId=app");
+    let [cache, archive, own, admin] = ["cache", "archive", "gateway.token", "admin.token"]
+        .map(|name| deployment.cluster.directory().join(name).display().to_string());
+    let (mut options, mut token) = (vec!["--cache-dir", &cache], String::new());
+    let mut restore = vec!["backup", "restore", &archive, "--cluster", "--no-encryption"];
+    if has_tokens {
+        deployment.secure(0).await;
+        token = deployment.create_token("ada", &["--tenant", "nacos", "--role", "write"]);
+        options.extend(["--token-file", &own]);
+        restore.extend(["--tokens", "--admin-token-out", &admin]);
+    }
+    deployment.add_gateways(&[&options]).await;
+    let (port, path) = (deployment.port(0), format!("/v1/cs/configs?accessToken={token}&dataId=app"));
     wait_for_response(port, "POST", &format!("{path}&content=kept"), "true").await;
-    wait_for_response(port, "GET", path, "kept").await;
+    wait_for_response(port, "GET", &path, "kept").await;
     deployment.run_as_admin(&["backup", "create", &archive, "--cluster", "--no-encryption"]);
     deployment.stop_gateway(0);
     deployment.cluster.node_mut(1).kill();
@@ -228,15 +245,21 @@ async fn gateway_that_serves_its_cache_creates_no_groups_in_a_replacement_cluste
 
     fs::remove_dir_all(deployment.cluster.node(1).data_directory()).expect("the data is deleted");
     deployment.cluster.node_mut(1).start();
-    let waits = wait::until("the gateway waits for its groups", WAIT_TIMEOUT, async || {
+    let waits = wait::until("the gateway waits for the restore", WAIT_TIMEOUT, async || {
         let logs = deployment.logs();
         if logs.contains("keeps serving its cache") { Ok(()) } else { Err(logs) }
     });
     waits.await.unwrap_or_else(|error| panic!("{error}"));
-    wait_for_response(port, "GET", path, "kept").await;
-    deployment.run_as_admin(&["backup", "restore", &archive, "--cluster", "--no-encryption"]);
-    wait_for_response(port, "POST", "/v1/cs/configs?dataId=new&content=1", "true").await;
-    wait_for_response(port, "GET", path, "kept").await;
+    if has_tokens {
+        fs::remove_file(&admin).expect("the former cluster's token is deleted");
+    } else {
+        wait_for_response(port, "GET", &path, "kept").await;
+        wait_for_response(port, "POST", &format!("{path}&content=lost"), "undelete or restore it").await;
+        wait_for_response(port, "GET", "/nacos/v1/console/health/readiness", "last known data: group").await;
+    }
+    deployment.run_as_admin(&restore);
+    wait_for_response(port, "POST", &format!("{path}2&content=1"), "true").await;
+    wait_for_response(port, "GET", &path, "kept").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
