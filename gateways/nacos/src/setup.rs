@@ -127,7 +127,10 @@ pub(crate) async fn set_up(
             Err(error) if needs_finalization(&error) => (FINALIZE_REMEDY.to_owned(), UPLOAD_RETRY_DELAY),
             // A replacement cluster knows the gateway's token only after the restore.
             Err(error) if may_create.get() != Some(&true) && serves_cache.load(Ordering::Relaxed) => (
-                format!("{error}; {}; until then, the gateway keeps serving its cache", error.cure),
+                format!(
+                    "{error}; {}; the gateway keeps running, in case a restore brings its token back",
+                    error.cure
+                ),
                 UPLOAD_RETRY_DELAY,
             ),
             Err(error) => return Err(error),

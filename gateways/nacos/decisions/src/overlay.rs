@@ -231,22 +231,23 @@ impl<Sender> Overlay<Sender> {
     }
 
     /// Records that the registry has these instances, so that former connections neither hide them nor wait for them. Returns
-    /// whether the service has such a connection.
+    /// whether that changed anything.
     pub fn confirm(&mut self, service: &ServiceName, confirmed: &[Instance]) -> bool {
         let Some(owners) = self.services.get_mut(service) else { return false };
         let addresses: BTreeSet<_> = confirmed.iter().map(Instance::address).collect();
-        let mut has_former = false;
+        let mut has_changed = false;
         for (_, former) in
             owners.range_mut(Owner::Former(String::new(), 0)..Owner::Heartbeat(String::new(), 0))
         {
             if let Change::Publish { instances, withdrawn } = &mut former.change {
+                let before = (withdrawn.len(), instances.len());
                 withdrawn.retain(|address| !addresses.contains(address));
                 instances.retain(|instance| !addresses.contains(&instance.address()));
-                has_former = true;
+                has_changed |= before != (withdrawn.len(), instances.len());
             }
         }
-        self.sequence += u64::from(has_former);
-        has_former
+        self.sequence += u64::from(has_changed);
+        has_changed
     }
 
     /// Records a heartbeat. Returns the instance's interval in milliseconds, if it is registered here.

@@ -120,7 +120,7 @@ impl Gateway {
     ///
     /// # Errors
     /// If the gateway is shutting down, would refuse every caller, or cannot hold its lease in a service registry group for a reason
-    /// other than the tenant's quota.
+    /// other than the tenant's quota or an unavailable group.
     pub(crate) fn readiness(&self) -> Result<String, Refusal> {
         if self.draining.is_cancelled() {
             return Err(RefusalKind::Unavailable.with_message("the gateway is shutting down"));

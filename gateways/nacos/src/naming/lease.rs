@@ -88,7 +88,7 @@ impl Naming {
                 self.heartbeats.lock().put_back(report);
                 // A quota error alone does not make the registry drop the gateway, so it is not counted as a
                 // failure.
-                if refusal.kind != RefusalKind::OverQuota {
+                if refusal.kind != RefusalKind::OverQuota && !self.is_like_outage(&refusal) {
                     self.lease_state.update(|state| state.record_failure(refusal));
                 }
                 true
@@ -185,7 +185,7 @@ impl Naming {
             }
         }
         for (connection, service, mut sent, mut receiver) in pending {
-            // Only quota errors need handling, because any other refusal also occurred when the client first
+            // Only quota errors concern the client, because any other refusal also occurred when the client first
             // published these instances. A receive error means that the client has disconnected.
             while let Ok(answer) = receiver.await {
                 let is_accepted = matches!(answer, Ok((Answer::Done, _)));

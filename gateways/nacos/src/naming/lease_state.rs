@@ -56,17 +56,20 @@ impl Naming {
         self.lease_state.read(|state| state.name.clone())
     }
 
-    /// Returns the reason why this gateway cannot register instances, or `None` if it can.
+    /// Returns the reason why this gateway cannot register instances, unless it can or the whole group is unavailable.
     pub(crate) fn lease_refusal(&self) -> Option<Refusal> {
         let (has_name, refusal) =
             self.lease_state.read(|state| (!state.name.is_empty(), state.refusal.clone()));
         let not_ready = || RefusalKind::Unavailable.with_message("the cluster has not responded yet");
         // A gateway that starts in an outage accepts registrations before it has a lease.
         let is_starting = !has_name && !self.group.has_had_outage();
-        // A missing or paused group concerns all gateways, and they serve its last known data as in an outage.
-        let is_shared =
-            |refusal: &Refusal| refusal.kind == RefusalKind::Unavailable && self.group.obstacle().is_some();
-        refusal.filter(|refusal| !is_shared(refusal)).or_else(|| is_starting.then(not_ready))
+        refusal.filter(|refusal| !self.is_like_outage(refusal)).or_else(|| is_starting.then(not_ready))
+    }
+
+    /// Returns whether the group refuses the gateway's reads too, for example because it is missing or paused. The gateway then
+    /// serves the last known data, and another gateway could do no better.
+    pub(super) fn is_like_outage(&self, refusal: &Refusal) -> bool {
+        refusal.kind == RefusalKind::Unavailable && self.group.obstacle().is_some()
     }
 
     /// Returns the quota error that prevents acquiring a lease, if any. In that case, the registry has no

@@ -3,7 +3,7 @@
 use super::submit::Submitter;
 use crate::environment::{Answered, Cause, Event, Events, Failure, Link, Retries};
 use crate::guarded::Guarded;
-use crate::refusal::Refusal;
+use crate::refusal::{Refusal, RefusalKind};
 use bytes::Bytes;
 use nacos_rules::changes::TOPIC;
 use quorate_client::{Client, ClientError, Consistency, Token, Watch, Watched, reason};
@@ -27,7 +27,13 @@ impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
         let cause = match error.code {
             _ if is_outage(&error) => Cause::Outage,
-            Code::NotFound => Cause::Refused(format!("{}; {MISSING_GROUP_REMEDY}", error.message)),
+            Code::NotFound => {
+                let text = format!("{}; {MISSING_GROUP_REMEDY}", error.message);
+                return Self {
+                    refusal: RefusalKind::Unavailable.with_message(&*text),
+                    cause: Cause::Refused(text),
+                };
+            }
             _ if error.code == Code::ResourceExhausted
                 || [reason::PAUSED, reason::GROUP_FROZEN].contains(&error.reason.as_str()) =>
             {

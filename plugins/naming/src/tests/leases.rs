@@ -54,15 +54,26 @@ fn client_that_moves_and_exits_leaves_no_copy_at_a_dead_gateway() {
             "instances": [{ "ip": "10.0.0.1", "port": 80 }] } });
         apply(&mut naming, &moved);
         advance_time(&mut naming, before_ms, gateways, "");
-        let bytes = |naming: &Harness| {
-            naming.pairs().iter().map(|pair| pair.key.len() + pair.value.len()).sum::<usize>()
-        };
-        let before = bytes(&naming);
         apply(&mut naming, &json!({ "close": { "gateway": "h", "connection": 1 } }));
-        assert!(bytes(&naming) < before, "a tenant at its quota could not close the connection");
         advance_time(&mut naming, after_ms, gateways, "");
         assert_eq!(ports(&mut naming, "a"), expected, "{gateways:?} {before_ms}");
     }
+}
+
+#[test]
+fn withdrawal_after_a_move_shrinks_the_store_as_a_full_tenant_requires() {
+    let (mut naming, service) = (naming(), "long".repeat(50));
+    let bytes =
+        |naming: &Harness| naming.pairs().iter().map(|pair| pair.key.len() + pair.value.len()).sum::<usize>();
+    apply(&mut naming, &json!({ "alive": { "gateway": "h", "first": true } }));
+    let instances = [80, 81].map(|port| json!({ "ip": "10.0.0.1", "port": port }));
+    let publish_at_h =
+        json!({ "gateway": "h", "connection": 1, "service": { "name": service }, "instances": instances });
+    apply(&mut naming, &json!({ "publish": publish_at_h }));
+    publish(&mut naming, 1, &service, &[80, 81]);
+    let before = bytes(&naming);
+    publish(&mut naming, 1, &service, &[80]);
+    assert!(bytes(&naming) < before);
 }
 
 #[test]

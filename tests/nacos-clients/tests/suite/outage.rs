@@ -224,7 +224,7 @@ async fn gateway_that_serves_its_cache_waits_until_a_replacement_cluster_has_its
 
 async fn restore_lost_cluster(has_tokens: bool) {
     let mut deployment = Deployment::start_node().await;
-    let [cache, archive, own, admin] = ["cache", "archive", "gateway.token", "admin.token"]
+    let [cache, archive, own, admin] = ["cache", "archive", "gateway.token", "root.token"]
         .map(|name| deployment.cluster.directory().join(name).display().to_string());
     let (mut options, mut token) = (vec!["--cache-dir", &cache], String::new());
     let mut restore = vec!["backup", "restore", &archive, "--cluster", "--no-encryption"];
@@ -247,7 +247,11 @@ async fn restore_lost_cluster(has_tokens: bool) {
     deployment.cluster.node_mut(1).start();
     let waits = wait::until("the gateway waits for the restore", WAIT_TIMEOUT, async || {
         let logs = deployment.logs();
-        if logs.contains("keeps serving its cache") { Ok(()) } else { Err(logs) }
+        if logs.contains(if has_tokens { "brings its token back" } else { "keeps serving its cache" }) {
+            Ok(())
+        } else {
+            Err(logs)
+        }
     });
     waits.await.unwrap_or_else(|error| panic!("{error}"));
     if has_tokens {
