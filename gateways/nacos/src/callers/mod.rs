@@ -124,6 +124,19 @@ impl Callers {
         self.is_cut_off() && self.trust().admits_nobody(self.has_token())
     }
 
+    /// Returns a refusal that keeps the gateway from using its groups, and so from verifying tokens.
+    pub(crate) fn group_refusal(&self) -> Option<String> {
+        self.groups.iter().find_map(|group| group.refusal())
+    }
+
+    fn unverified(&self) -> Refusal {
+        match self.group_refusal() {
+            Some(cause) => RefusalKind::Unavailable
+                .with_message(format!("this gateway has not verified the token, because {cause}")),
+            None => unverified(),
+        }
+    }
+
     /// Asks a node to describe the link's token.
     async fn describe(&self, link: &dyn Link) -> Result<Option<Token>, Failure> {
         link.caller(self.is_cut_off().then_some(OUTAGE_CHECK_TIMEOUT)).await
@@ -151,17 +164,17 @@ impl Callers {
     async fn verify(&self, text: &str, digest: SecretDigest) -> Result<Arc<Identity>, Refusal> {
         let known = || self.trust().known(&digest).cloned();
         if self.is_cut_off() && known().is_none() {
-            return Err(unverified());
+            return Err(self.unverified());
         }
         let link = self.environment.connect(Some(text))?;
         let token = match self.describe(&*link).await {
             Ok(None) => None,
             Ok(Some(described)) => {
-                Some(self.judge(&*link, digest, described.into()).await.ok_or_else(unverified)?)
+                Some(self.judge(&*link, digest, described.into()).await.ok_or_else(|| self.unverified())?)
             }
             Err(failure) if failure.cause == Cause::Outage => {
                 let known = known().ok_or(failure)?;
-                Some(self.trust().record_description(digest, known, false).ok_or_else(unverified)?)
+                Some(self.trust().record_description(digest, known, false).ok_or_else(|| self.unverified())?)
             }
             Err(failure) => {
                 if is_refusal(&failure) {

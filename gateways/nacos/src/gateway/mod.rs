@@ -126,9 +126,9 @@ impl Gateway {
             return Err(RefusalKind::Unavailable.with_message("the gateway is shutting down"));
         }
         if self.callers.admits_nobody() {
-            return Err(RefusalKind::Unavailable.with_message(
-                "the cluster is unavailable, and this gateway has verified no token; check `quorate cluster problems`",
-            ));
+            let outage = "the cluster is unavailable, and this gateway has verified no token; check `quorate cluster problems`";
+            return Err(RefusalKind::Unavailable
+                .with_message(self.callers.group_refusal().as_deref().unwrap_or(outage)));
         }
         let refusals: Vec<Refusal> =
             self.naming.entries().filter_map(|(_, naming)| naming.lease_refusal()).collect();

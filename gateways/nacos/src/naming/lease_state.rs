@@ -5,6 +5,7 @@
 
 use super::Naming;
 use crate::refusal::{Refusal, RefusalKind};
+use crate::upstream::own_token_problem;
 
 /// The number of consecutive failed keep-alives after which the gateway reports that it is not ready. The
 /// lease lasts longer than that, and cached data is served meanwhile.
@@ -60,10 +61,21 @@ impl Naming {
     pub(crate) fn lease_refusal(&self) -> Option<Refusal> {
         let (has_name, refusal) =
             self.lease_state.read(|state| (!state.name.is_empty(), state.refusal.clone()));
-        let not_ready = || RefusalKind::Unavailable.with_message("the cluster has not responded yet");
+        if let Some(refusal) = refusal.filter(|refusal| !self.is_like_outage(refusal)) {
+            return Some(
+                own_token_problem(&refusal)
+                    .map_or(refusal, |problem| RefusalKind::Forbidden.with_message(problem)),
+            );
+        }
         // A gateway that starts in an outage accepts registrations before it has a lease.
-        let is_starting = !has_name && !self.group.has_had_outage();
-        refusal.filter(|refusal| !self.is_like_outage(refusal)).or_else(|| is_starting.then(not_ready))
+        if has_name || self.group.has_had_outage() {
+            return None;
+        }
+        let cause = match self.group.refusal() {
+            Some(_) if self.group.has_cache() => return None,
+            cause => cause.unwrap_or_else(|| "the cluster has not responded yet".to_owned()),
+        };
+        Some(RefusalKind::Unavailable.with_message(cause))
     }
 
     /// Returns whether the group refuses the gateway's reads too, for example because it is missing or paused. The gateway then

@@ -12,7 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tonic::Code;
 
-const MISSING_GROUP_REMEDY: &str = "undelete or restore it, or restart a gateway to create an empty one";
+const MISSING_GROUP_REMEDY: &str =
+    "undelete or restore it; to start over with an empty one instead, restart a gateway";
 
 /// Returns whether a request failed for lack of a reachable node or a quorum.
 pub(crate) fn is_outage(error: &ClientError) -> bool {

@@ -44,6 +44,8 @@ pub(crate) struct Group {
     silence: Watched<Silence>,
     available_since: Guarded<Duration>,
     has_had_outage: AtomicBool,
+    /// Whether the gateway started with a cache file.
+    has_cache: AtomicBool,
     pub(crate) watermark: Guarded<Watermark>,
     /// The refusal that causes the current silence, with its remedy.
     silence_cause: Guarded<Option<String>>,
@@ -51,6 +53,13 @@ pub(crate) struct Group {
     probe_refusal: Guarded<Option<String>>,
     stale_read_failed: Guarded<Option<Duration>>,
     optional_reads: Semaphore,
+}
+
+/// Explains the refusal of one of the gateway's own requests, if it concerns the token.
+pub(crate) fn own_token_problem(refusal: &Refusal) -> Option<String> {
+    (refusal.kind == RefusalKind::Forbidden).then(|| {
+        format!("the cluster refuses the gateway itself: {}; restart it with a valid --token-file, or restore the cluster's tokens", refusal.message)
+    })
 }
 
 impl Group {
@@ -61,6 +70,7 @@ impl Group {
             silence: Watched::default(),
             available_since: Guarded::default(),
             has_had_outage: AtomicBool::new(false),
+            has_cache: AtomicBool::new(false),
             watermark: Guarded::default(),
             silence_cause: Guarded::default(),
             probe_refusal: Guarded::default(),
@@ -77,7 +87,20 @@ impl Group {
         self.has_had_outage.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn silence_cause(&self) -> Option<String> {
+    pub(crate) fn has_cache(&self) -> bool {
+        self.has_cache.load(Ordering::Relaxed)
+    }
+
+    /// Returns the refusal that keeps the gateway from using the group, with its remedy. An outage is none.
+    pub(crate) fn refusal(&self) -> Option<String> {
+        if self.phase() == Phase::Available {
+            self.probe_refusal.lock().clone()
+        } else {
+            self.silence_cause()
+        }
+    }
+
+    fn silence_cause(&self) -> Option<String> {
         self.silence_cause.lock().clone().filter(|_| self.phase() != Phase::Available)
     }
 
@@ -141,6 +164,7 @@ impl Group {
     }
 
     pub(crate) fn start_from_cache(&self) {
+        self.has_cache.store(true, Ordering::Relaxed);
         self.update(|_| Silence::FROM_CACHE);
     }
 
@@ -163,10 +187,11 @@ impl Group {
         let probe = async {
             loop {
                 let refusal = self.probe(identity).await.err();
-                let refusal = refusal.filter(|refusal| {
-                    refusal.kind == RefusalKind::Unavailable && self.phase() == Phase::Available
+                let refusal = refusal.filter(|_| self.phase() == Phase::Available);
+                *self.probe_refusal.lock() = refusal.and_then(|refusal| match refusal.kind {
+                    RefusalKind::Unavailable => Some(refusal.message),
+                    _ => own_token_problem(&refusal),
                 });
-                *self.probe_refusal.lock() = refusal.map(|refusal| refusal.message);
                 self.sleep(PROBE_INTERVAL).await;
             }
         };
@@ -186,7 +211,7 @@ impl Group {
             {
                 Ok(_) => self.record_answer(),
                 Err(Failure { cause: Cause::Refused(cause), .. }) => *self.silence_cause.lock() = Some(cause),
-                Err(_) => *self.silence_cause.lock() = None,
+                Err(failure) => *self.silence_cause.lock() = own_token_problem(&failure.refusal),
             }
             self.sleep(PROBE_INTERVAL).await;
         }

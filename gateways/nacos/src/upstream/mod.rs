@@ -7,7 +7,7 @@ mod operation_guard;
 mod write;
 
 pub(crate) use follow::ChangeNotice;
-pub(crate) use group::{Group, Read};
+pub(crate) use group::{Group, Read, own_token_problem};
 pub(crate) use identity::Identity;
 pub(crate) use operation_guard::OperationGuard;
 pub(crate) use write::{AnswerReceiver, Writer};

@@ -222,6 +222,26 @@ async fn gateway_that_serves_its_cache_waits_until_a_replacement_cluster_has_its
     restore_lost_cluster(true).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn gateway_names_a_pause_and_its_own_missing_token() {
+    let mut deployment = Deployment::start_node().await;
+    let cache = deployment.cluster.directory().join("cache").display().to_string();
+    deployment.add_gateways(&[&["--cache-dir", &cache]]).await;
+    let (port, readiness) = (deployment.port(0), "/nacos/v1/console/health/readiness");
+    wait_for_response(port, "GET", "/v1/cs/configs?dataId=app", "not exist").await;
+    deployment.stop_gateway(0);
+    deployment.run_as_admin(&["group", "pause", "nacos/naming"]);
+    deployment.restart_gateway(0).await;
+    wait_for_response(port, "GET", readiness, "paused").await;
+    deployment.run_as_admin(&["group", "resume", "nacos/naming"]);
+
+    deployment.secure(0).await;
+    let token = deployment.create_token("ada", &["--tenant", "nacos", "--role", "write"]);
+    for path in [readiness, &format!("/v1/cs/configs?dataId=app&accessToken={token}")] {
+        wait_for_response(port, "GET", path, "--token-file").await;
+    }
+}
+
 async fn restore_lost_cluster(has_tokens: bool) {
     let mut deployment = Deployment::start_node().await;
     let [cache, archive, own, admin] = ["cache", "archive", "gateway.token", "root.token"]
@@ -255,6 +275,8 @@ async fn restore_lost_cluster(has_tokens: bool) {
     });
     waits.await.unwrap_or_else(|error| panic!("{error}"));
     if has_tokens {
+        wait_for_response(port, "GET", "/nacos/v1/console/health/readiness", "refuses the gateway itself")
+            .await;
         fs::remove_file(&admin).expect("the former cluster's token is deleted");
     } else {
         wait_for_response(port, "GET", &path, "kept").await;
