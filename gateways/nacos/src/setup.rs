@@ -128,7 +128,7 @@ pub(crate) async fn set_up(
             // A replacement cluster knows the gateway's token only after the restore.
             Err(error) if may_create.get() != Some(&true) && serves_cache.load(Ordering::Relaxed) => (
                 format!(
-                    "{error}; {}; the gateway keeps running, in case a restore brings its token back",
+                    "{error}; {}; the gateway keeps running, in case the cluster is being restored",
                     error.cure
                 ),
                 UPLOAD_RETRY_DELAY,

@@ -74,7 +74,7 @@ impl Naming {
         {
             Ok(Answer::Alive { known, unknown, .. }) => {
                 self.heartbeats.lock().prune(&unknown, self.group.now());
-                self.lease_state.update(LeaseState::record_success);
+                self.lease_state.update(LeaseState::clear_failures);
                 self.notice_upgrade().await;
                 known && !self.was_rolled_back().await
             }
@@ -88,7 +88,9 @@ impl Naming {
                 self.heartbeats.lock().put_back(report);
                 // A quota error alone does not make the registry drop the gateway, so it is not counted as a
                 // failure.
-                if refusal.kind != RefusalKind::OverQuota && !self.is_like_outage(&refusal) {
+                if self.is_like_outage(&refusal) {
+                    self.lease_state.update(LeaseState::clear_failures);
+                } else if refusal.kind != RefusalKind::OverQuota {
                     self.lease_state.update(|state| state.record_failure(refusal));
                 }
                 true
@@ -122,8 +124,10 @@ impl Naming {
             // Retry less often after a quota error, which only an operator can resolve.
             let delay =
                 if refusal.kind == RefusalKind::OverQuota { KEEP_ALIVE_INTERVAL } else { RETRY_DELAY };
+            let is_like_outage = self.is_like_outage(&refusal);
             self.lease_state.update(|state| {
-                state.refusal = Some(refusal);
+                state.serves_cache |= is_like_outage && self.group.has_cache();
+                state.refusal = (!is_like_outage).then_some(refusal);
                 true
             });
             self.group.sleep(delay).await;

@@ -19,6 +19,8 @@ pub(super) struct LeaseState {
     pub(super) name: String,
     /// The error that prevents the gateway from acquiring or renewing its lease.
     pub(super) refusal: Option<Refusal>,
+    /// Whether the gateway has served its cache instead of waiting for its first lease.
+    pub(super) serves_cache: bool,
     /// The number of consecutive failed keep-alives.
     failures: u32,
 }
@@ -29,9 +31,9 @@ impl LeaseState {
         Self { name, ..Self::default() }
     }
 
-    /// Records a successful keep-alive. Returns whether this cleared an error, making the gateway ready
+    /// Forgets the failed keep-alives. Returns whether this cleared an error, making the gateway ready
     /// again.
-    pub(super) fn record_success(&mut self) -> bool {
+    pub(super) fn clear_failures(&mut self) -> bool {
         self.failures = 0;
         self.refusal.take().is_some()
     }
@@ -59,23 +61,20 @@ impl Naming {
 
     /// Returns the reason why this gateway cannot register instances, unless it can or the whole group is unavailable.
     pub(crate) fn lease_refusal(&self) -> Option<Refusal> {
-        let (has_name, refusal) =
-            self.lease_state.read(|state| (!state.name.is_empty(), state.refusal.clone()));
-        if let Some(refusal) = refusal.filter(|refusal| !self.is_like_outage(refusal)) {
+        let (has_started, refusal) = self
+            .lease_state
+            .read(|state| (!state.name.is_empty() || state.serves_cache, state.refusal.clone()));
+        if let Some(refusal) = refusal {
             return Some(
                 own_token_problem(&refusal)
                     .map_or(refusal, |problem| RefusalKind::Forbidden.with_message(problem)),
             );
         }
         // A gateway that starts in an outage accepts registrations before it has a lease.
-        if has_name || self.group.has_had_outage() {
-            return None;
-        }
-        let cause = match self.group.refusal() {
-            Some(_) if self.group.has_cache() => return None,
-            cause => cause.unwrap_or_else(|| "the cluster has not responded yet".to_owned()),
-        };
-        Some(RefusalKind::Unavailable.with_message(cause))
+        (!has_started && !self.group.has_had_outage()).then(|| {
+            RefusalKind::Unavailable
+                .with_message(self.group.refusal().as_deref().unwrap_or("the cluster has not responded yet"))
+        })
     }
 
     /// Returns whether the group refuses the gateway's reads too, for example because it is missing or paused. The gateway then
@@ -116,12 +115,12 @@ mod tests {
                 assert!(!state.record_failure(refusal()));
                 assert_eq!(state.refusal, None);
             }
-            assert!(!state.record_success());
+            assert!(!state.clear_failures());
         }
         for _ in 0..FAILURES_MAX {
             state.record_failure(refusal());
         }
         assert_eq!(state.refusal, Some(refusal()));
-        assert!(state.record_success() && state.refusal.is_none());
+        assert!(state.clear_failures() && state.refusal.is_none());
     }
 }

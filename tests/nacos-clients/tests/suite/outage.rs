@@ -267,7 +267,7 @@ async fn restore_lost_cluster(has_tokens: bool) {
     deployment.cluster.node_mut(1).start();
     let waits = wait::until("the gateway waits for the restore", WAIT_TIMEOUT, async || {
         let logs = deployment.logs();
-        if logs.contains(if has_tokens { "brings its token back" } else { "keeps serving its cache" }) {
+        if logs.contains(if has_tokens { "is being restored" } else { "keeps serving its cache" }) {
             Ok(())
         } else {
             Err(logs)
