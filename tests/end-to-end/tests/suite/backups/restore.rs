@@ -1,6 +1,7 @@
 //! Tests of restoring a single group.
 
 use super::Fixture;
+use super::workload::listed;
 use quorate_client::{ClientConfig, reason};
 use quorate_end_to_end::wait;
 use serde_json::{Value, json};
@@ -193,8 +194,9 @@ async fn overdue_timers_wait_while_paused(fixture: &Fixture) {
     fixture.cluster.create("timers", "queue").await;
     let archiver = fixture.spawn("backup run ARCHIVE test/timers --continuous");
     wait::until("the first base exists", async || {
-        let listed = fixture.run("backup list ARCHIVE").stdout;
-        if listed.contains("test/timers") { Ok(()) } else { Err(archiver.log()) }
+        // The group's name is listed before its first base exists.
+        let bases = listed(&fixture.json("backup list ARCHIVE"), "test/timers", "bases", "end_index");
+        if bases.is_empty() { Err(archiver.log()) } else { Ok(()) }
     })
     .await;
     let delayed = client.submit("test/timers", "enqueue jobs payload 10").await.expect("a reply").position;
