@@ -4,8 +4,7 @@ use nacos_rules::{config, naming};
 use quorate_client::{ClientError, mask_tokens, reason};
 use tonic::Code;
 
-pub(crate) const UPGRADE_REMEDY: &str =
-    "the group runs an earlier plugin version; run `quorate-nacos upgrade`";
+pub(crate) const UPGRADE_REMEDY: &str = "the group runs an earlier plugin version; run `quorate-nacos upgrade`, which also shows whether it is the wrong plugin";
 /// Parts of the messages with which earlier plugin versions refuse requests that the gateway has found valid.
 const OUTDATED_REFUSALS: [&str; 4] =
     ["must not have", "characters; the most is 1024", "unknown variant `", "unknown field `"];

@@ -123,6 +123,10 @@ impl<Sender> Overlay<Sender> {
             .flat_map(|(service, owners)| owners.iter().map(move |(owner, entry)| (service, owner, entry)))
     }
 
+    pub fn namespaces(&self) -> impl Iterator<Item = &String> {
+        self.bytes_by_namespace.keys()
+    }
+
     /// Returns a number that increases with every change.
     pub fn revision(&self) -> u64 {
         self.sequence

@@ -70,6 +70,10 @@ impl Naming {
                     .map_or(refusal, |problem| RefusalKind::Forbidden.with_message(problem)),
             );
         }
+        // In an outage, a keep-alive may never end, so only the probe notices this.
+        if let Some(refusal) = self.group.own_token_refusal() {
+            return Some(refusal);
+        }
         // A gateway that starts in an outage accepts registrations before it has a lease.
         (!has_started && !self.group.has_had_outage()).then(|| {
             RefusalKind::Unavailable

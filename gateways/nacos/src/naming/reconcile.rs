@@ -66,6 +66,9 @@ impl Naming {
             return Ok(Some(answer));
         }
         permission()?;
+        if let Some(refusal) = self.group.own_token_refusal() {
+            return Err(refusal);
+        }
         let is_persistent = self.is_persistent(identity, service).await?;
         let needs_registry = match change {
             Change::Deregister => is_persistent.unwrap_or(true) && !self.is_deferred(service, &owner),

@@ -10,6 +10,7 @@ use crate::upstream::{Identity, Read, parse_reply, unless_forbidden};
 use nacos_rules::naming::{Query, ServiceList, ServiceName, ServiceView, Services};
 use quorate_nacos_decisions::freshness::Origin;
 use quorate_nacos_decisions::services::Known;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -212,7 +213,14 @@ impl Naming {
 
     /// Returns the namespaces that contain a service.
     pub(crate) async fn namespaces(&self, identity: &Identity) -> Result<Vec<String>, Refusal> {
-        self.query(identity, &Query::Namespaces).await
+        let mut namespaces: BTreeSet<String> = self.query(identity, &Query::Namespaces).await?;
+        let known = self.known.lock();
+        let unconfirmed = known
+            .overlay
+            .namespaces()
+            .filter(|namespace| self.group.authorize(identity, namespace, false).is_ok());
+        namespaces.extend(unconfirmed.cloned());
+        Ok(namespaces.into_iter().collect())
     }
 
     /// Returns a page of services with persistent instances, starting after `after`, with the cursor for the

@@ -1,6 +1,7 @@
 //! Submits commands through a session, so that retries are deduplicated.
 
 use super::{is_outage, random_id};
+use crate::log_throttle::LogThrottle;
 use crate::refusal::{Refusal, RefusalKind};
 use bytes::Bytes;
 use quorate_client::{Client, ClientError, Session, Submitted, reason};
@@ -75,11 +76,17 @@ impl Submitter {
     /// Submits a command, retrying until it has an outcome. If the session expires while the outcome is
     /// unknown, the command is resubmitted in a new session only if `is_idempotent` is set.
     pub(super) async fn submit(&self, command: Bytes, is_idempotent: bool) -> Result<Submitted, Refusal> {
+        let mut log_throttle = LogThrottle::default();
+        let mut warn = |error: &ClientError| {
+            if log_throttle.should_log() {
+                tracing::warn!(group = self.group, "waiting for the cluster: {error}");
+            }
+        };
         loop {
             let session = match self.session().await {
                 Ok(session) => session,
                 Err(error) if is_retryable(&error) => {
-                    tracing::warn!(group = self.group, "waiting for the cluster: {error}");
+                    warn(&error);
                     sleep(RETRY_DELAY).await;
                     continue;
                 }
@@ -100,7 +107,7 @@ impl Submitter {
                         break;
                     }
                     Err(error) if is_retryable(&error) => {
-                        tracing::warn!(group = self.group, "waiting for the cluster: {error}");
+                        warn(&error);
                         is_outcome_unknown |= error.outcome_unknown();
                         sleep(RETRY_DELAY).await;
                     }

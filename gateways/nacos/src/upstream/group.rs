@@ -26,6 +26,7 @@ const OPTIONAL_READ_PAUSE: Duration = Duration::from_secs(5);
 /// Further concurrent optional reads are skipped. All waiting requests fall back at the same moment, and
 /// would flood a group that is silent because it is overloaded.
 const OPTIONAL_READS_MAX: usize = 128;
+const OWN_TOKEN_REFUSED: &str = "the cluster refuses the gateway itself";
 
 /// The consistency of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +59,10 @@ pub(crate) struct Group {
 /// Explains the refusal of one of the gateway's own requests, if it concerns the token.
 pub(crate) fn own_token_problem(refusal: &Refusal) -> Option<String> {
     (refusal.kind == RefusalKind::Forbidden).then(|| {
-        format!("the cluster refuses the gateway itself: {}; restart it with a valid --token-file, or restore the cluster's tokens", refusal.message)
+        format!(
+            "{OWN_TOKEN_REFUSED}: {}; restart it with a valid --token-file, or restore the cluster's tokens",
+            refusal.message
+        )
     })
 }
 
@@ -98,6 +102,12 @@ impl Group {
         } else {
             self.silence_cause()
         }
+    }
+
+    /// Returns the refusal of the gateway's own token, without which it can neither follow nor submit changes.
+    pub(crate) fn own_token_refusal(&self) -> Option<Refusal> {
+        let refusal = self.refusal().filter(|refusal| refusal.starts_with(OWN_TOKEN_REFUSED))?;
+        Some(RefusalKind::Unavailable.with_message(refusal))
     }
 
     fn silence_cause(&self) -> Option<String> {

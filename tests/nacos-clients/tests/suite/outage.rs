@@ -242,6 +242,26 @@ async fn gateway_names_a_pause_and_its_own_missing_token() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn prometheus_targets_include_a_namespace_that_is_new_in_an_outage() {
+    let mut deployment = Deployment::start_nodes().await;
+    deployment.secure(1).await;
+    let (port, ada) =
+        (deployment.port(0), deployment.create_token("ada", &["--tenant", "nacos", "--role", "write"]));
+    wait_for_response(
+        port,
+        "POST",
+        &format!("/v1/cs/configs?dataId=app&content=1&accessToken={ada}"),
+        "true",
+    )
+    .await;
+    lose_quorum(&mut deployment, &ada, "app").await;
+    let register =
+        format!("/v1/ns/instance?serviceName=a&namespaceId=fresh&{PATIENT}&port=77&accessToken={ada}");
+    wait_for_response(port, "POST", &register, "ok").await;
+    wait_for_response(port, "GET", &format!("/nacos/prometheus?accessToken={ada}"), "127.0.0.1:77").await;
+}
+
 async fn restore_lost_cluster(has_tokens: bool) {
     let mut deployment = Deployment::start_node().await;
     let [cache, archive, own, admin] = ["cache", "archive", "gateway.token", "root.token"]

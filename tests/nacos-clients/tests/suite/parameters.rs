@@ -47,6 +47,7 @@ POST /v1/ns/instance?serviceName=bad&ip=::1&port=1&enabled=ture -> 400 'enabled'
 POST /v1/ns/instance?serviceName=db&ip=::1&port=1&ephemeral=false&enabled=1&metadata=a.b=c -> 200 ok
 POST /v1/ns/service?serviceName=empty&groupName=shop -> 200 ok
 GET /v1/ns/instance/list?serviceName=db -> 200 "valid":true,"weight"
+PUT /v1/ns/instance/metadata/batch?serviceName=db&instances=%5B%5D -> 501 not supported
 GET /nacos/prometheus -> 200 "targets":["[::1]:1"]
 GET /nacos/prometheus/namespaceId/public/service/db -> 200 "a_b":"c"
 GET /nacos/prometheus/namespaceId/public/service/empty -> 200 []
