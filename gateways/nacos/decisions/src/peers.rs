@@ -48,12 +48,6 @@ impl Peers {
         self.0.iter().filter(move |(_, (_, seen_at))| is_live(*seen_at)).map(|(name, _)| name.as_str())
     }
 
-    /// Whether this gateway has seen a renewal of the lease.
-    #[must_use]
-    pub fn has_renewed(&self, name: &str) -> bool {
-        self.0.get(name).is_some_and(|(_, seen_at)| seen_at.is_some())
-    }
-
     /// Whether a lease may belong to a dead gateway.
     #[must_use]
     pub fn has_silent(&self, now: Duration) -> bool {

@@ -64,7 +64,8 @@ impl Naming {
         let (has_started, refusal) = self
             .lease_state
             .read(|state| (!state.name.is_empty() || state.serves_cache, state.refusal.clone()));
-        if let Some(refusal) = refusal {
+        // An outage can begin after the refusal was recorded, and block the next attempt.
+        if let Some(refusal) = refusal.filter(|refusal| !self.is_like_outage(refusal)) {
             return Some(
                 own_token_problem(&refusal)
                     .map_or(refusal, |problem| RefusalKind::Forbidden.with_message(problem)),

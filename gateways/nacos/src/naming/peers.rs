@@ -38,14 +38,7 @@ impl Naming {
         self.peers.lock().observe(&gateways, self.group.now());
         let (leases, gateway) = (gateways.gateways, self.gateway_name());
         let live = leases.iter().filter(|lease| lease.silent_ms <= SILENT_MS_MAX);
-        // The group can be a restored copy, whose leases belong to the gateways of the original and are never renewed.
-        let listed = self.addresses();
-        let is_known =
-            |id: &str, address: &String| listed.contains(address) || self.peers.lock().has_renewed(id);
-        let addresses = live
-            .filter_map(|lease| lease.address.clone().filter(|address| is_known(&lease.id, address)))
-            .collect();
-        *self.addresses.lock() = addresses;
+        *self.addresses.lock() = live.filter_map(|lease| lease.address.clone()).collect();
         if let Some(address) = own.cloned()
             && leases.iter().any(|lease| lease.id == gateway && lease.address.is_none())
         {

@@ -66,7 +66,7 @@ impl Naming {
             return Ok(Some(answer));
         }
         permission()?;
-        if let Some(refusal) = self.group.own_token_refusal() {
+        if let Some(refusal) = self.group.own_token_refusal().filter(|_| !change.instances().is_empty()) {
             return Err(refusal);
         }
         let is_persistent = self.is_persistent(identity, service).await?;
