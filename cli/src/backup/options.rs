@@ -7,7 +7,7 @@ use quorate_backup::{
     plan::{Scope, Selector, Target},
 };
 use quorate_command::{exit::Exit, failure::Failure};
-use quorate_proto::{errors, reason};
+use quorate_proto::errors;
 use quorate_types::{ClusterId, GroupName, TenantName};
 use std::{
     env,
@@ -52,9 +52,8 @@ impl ArchiveArguments {
             }
             (Some(_), None) => Some(Credentials::Instance),
             (Some(_), Some(_)) => {
-                return Err(Failure::new(reason::INVALID_ARGUMENT, "instance credentials have no profiles")
-                    .remedy("omit --credentials-profile, or pass a file to --credentials")
-                    .exit(Exit::Usage));
+                return Err(Failure::usage("instance credentials have no profiles")
+                    .remedy("omit --credentials-profile, or pass a file to --credentials"));
             }
         };
         Archive::open(ArchiveOptions { location: self.archive.clone(), credentials, key, create }).map_err(
@@ -143,9 +142,8 @@ impl ScopeArguments {
 
     pub(crate) fn required(&self) -> Result<Scope, Failure> {
         self.scope().ok_or_else(|| {
-            Failure::new(reason::INVALID_ARGUMENT, "no group, tenant or cluster was selected")
+            Failure::usage("no group, tenant or cluster was selected")
                 .remedy("name a group after the archive, or pass --tenant TENANT or --cluster")
-                .exit(Exit::Usage)
         })
     }
 }

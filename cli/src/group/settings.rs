@@ -15,7 +15,6 @@ use quorate_command::{
     output::{Output, Report, count},
 };
 use quorate_deploy::groups::reconfigure;
-use quorate_proto::reason;
 use quorate_types::{ExecutionVersion, GroupName};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -94,8 +93,7 @@ impl Report for SetReport {
 pub(super) async fn run(arguments: &GroupSetArguments, output: Output) -> Result<(), Failure> {
     let mut named = BTreeSet::new();
     if let Some((name, _)) = arguments.limits.iter().find(|(name, _)| !named.insert(name)) {
-        let failure = Failure::new(reason::INVALID_ARGUMENT, format!("--limit {name} is given twice"));
-        return Err(failure.exit(quorate_command::exit::Exit::Usage));
+        return Err(Failure::usage(format!("--limit {name} is given twice")));
     }
     let client = connection::client(&arguments.server, ClientConfig::default())?;
     let names = match &arguments.name {

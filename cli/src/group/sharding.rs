@@ -1,11 +1,8 @@
 //! The options that shard a group, and that control automatic splits and merges.
 
 use clap::Args;
-use quorate_command::{exit::Exit, failure::Failure, limits::parse_size};
-use quorate_proto::{
-    reason,
-    v1::{Partitioning, ShardingOptions, ShardingPolicy},
-};
+use quorate_command::{failure::Failure, limits::parse_size};
+use quorate_proto::v1::{Partitioning, ShardingOptions, ShardingPolicy};
 
 /// The sharding options of `quorate group create`.
 #[derive(Args, Debug)]
@@ -32,9 +29,8 @@ impl ShardingArguments {
             None if self.ordered => Partitioning::Ordered,
             None if policy == ShardingPolicy::default() => return Ok(None),
             None => {
-                let failure =
-                    Failure::new(reason::INVALID_ARGUMENT, "split and merge options need a sharded group");
-                return Err(failure.remedy("add --ordered or --hashed RANGES").exit(Exit::Usage));
+                let failure = Failure::usage("split and merge options need a sharded group");
+                return Err(failure.remedy("add --ordered or --hashed RANGES"));
             }
         };
         Ok(Some(ShardingOptions {

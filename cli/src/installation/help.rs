@@ -1,8 +1,7 @@
 //! Implements `quorate help errors`, which prints `docs/reference/errors.md` from a copy embedded in the
 //! binary.
 
-use quorate_command::{exit::Exit, failure::Failure, output::write};
-use quorate_proto::reason;
+use quorate_command::{failure::Failure, output::write};
 use std::ffi::OsString;
 
 const ERRORS_PAGE: &str = include_str!("../../../docs/reference/errors.md");
@@ -30,9 +29,8 @@ fn errors(code: Option<&str>) -> Result<&'static str, Failure> {
     let wanted = code.to_ascii_uppercase();
     let mut sections = ERRORS_PAGE.split(HEADING).skip(1);
     sections.find(|section| section.lines().next() == Some(&wanted)).ok_or_else(|| {
-        Failure::new(reason::INVALID_ARGUMENT, format!("unknown error code {code:?}"))
+        Failure::usage(format!("unknown error code {code:?}"))
             .remedy("list all codes with `quorate help errors`")
-            .exit(Exit::Usage)
     })
 }
 
@@ -41,6 +39,8 @@ mod tests {
     use super::*;
     use crate::arguments::Arguments;
     use clap::CommandFactory;
+    use quorate_command::exit::Exit;
+    use quorate_proto::reason;
     use std::{env, fs, path::Path};
 
     const TABLE_HEAD: &str = "| Command | Description |\n| --- | --- |\n";

@@ -4,11 +4,9 @@ use crate::{arguments::ServerArguments, report::placement::NodeLabels, shared::c
 use clap::Args;
 use quorate_client::{ClientConfig, SetNodeLabelsRequest};
 use quorate_command::{
-    exit::Exit,
     failure::Failure,
     output::{Output, Report, table, table_text},
 };
-use quorate_proto::reason;
 use quorate_types::{Label, LabelKey};
 use serde::Serialize;
 use std::collections::HashMap;
@@ -39,9 +37,8 @@ pub(crate) async fn run(arguments: &NodeLabelArguments, output: Output) -> Resul
     let mut set = HashMap::new();
     for Label { key, value } in &arguments.labels {
         if set.insert(key.to_string(), value.to_string()).is_some() {
-            return Err(Failure::new(reason::INVALID_ARGUMENT, format!("the label {key} is given twice"))
-                .remedy("give one value for each key")
-                .exit(Exit::Usage));
+            return Err(Failure::usage(format!("the label {key} is given twice"))
+                .remedy("give one value for each key"));
         }
     }
     let client = connection::client(&arguments.server, ClientConfig::default())?;

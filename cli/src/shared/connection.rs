@@ -97,13 +97,12 @@ fn token(file: Option<&Path>, variable: Option<String>) -> Result<Option<String>
     // A node ignores any other kind of credential, and would treat the caller as unauthenticated.
     // The error message does not quote the credential, which may be some other secret.
     if !TokenText::has_token_prefix(token) && !Jwt::is_jwt(token) {
-        return Err(Failure::new(reason::INVALID_ARGUMENT, format!("{source} does not contain a token"))
+        return Err(Failure::usage(format!("{source} does not contain a token"))
             .cause("a token must start with `quorate_`, or be a JWT")
             .remedy(
                 "use the token printed by `quorate token create`, or the file written by its --out \
                  option",
-            )
-            .exit(Exit::Usage));
+            ));
     }
     // A node could only report that the request's headers are too large.
     if token.len() > JWT_BYTES_MAX {

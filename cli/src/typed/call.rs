@@ -1,6 +1,5 @@
 //! Implements `quorate call`, which invokes a method of a typed plugin.
 
-use super::usage;
 use crate::{
     arguments::ServerArguments,
     data::{
@@ -89,20 +88,22 @@ pub(crate) async fn run(arguments: &CallArguments, output: Output) -> Result<Exi
         };
         return output::write(&[text.as_bytes(), b"\n"]).map(|()| Exit::Success);
     };
-    let method = request::find_method(&description, name)
-        .map_err(|problem| usage(problem).remedy(format!("list the methods with `quorate call {group}`")))?;
+    let method = request::find_method(&description, name).map_err(|problem| {
+        Failure::usage(problem).remedy(format!("list the methods with `quorate call {group}`"))
+    })?;
     let request = match &object {
         Some(object) => request::from_json(method, object),
         None => request::from_pairs(&description, method, &arguments.pairs),
     };
     let text = request.map_err(|problem| {
-        usage(problem).cause(format!("the signature is {}", description.signature(method))).remedy(
+        Failure::usage(problem).cause(format!("the signature is {}", description.signature(method))).remedy(
             "pass NAME=VALUE for each argument, or one JSON object with --args; quote JSON for the shell",
         )
     })?;
     let request = Bytes::from(text.clone());
     let inapplicable = |option: &str| {
-        usage(format!("{option} does not apply to the {} {name}", method.kind)).remedy("omit the option")
+        Failure::usage(format!("{option} does not apply to the {} {name}", method.kind))
+            .remedy("omit the option")
     };
     let key = match (request::routing_key(&description, &request), &arguments.key) {
         (Some(_), Some(_)) => return Err(inapplicable("--key").cause("the plugin declares its routing keys")),

@@ -1,6 +1,5 @@
 //! Implements `quorate client generate`, which generates a client for a typed plugin.
 
-use super::usage;
 use crate::{arguments::ServerArguments, shared::connection, typed::describe_component};
 use clap::{Args, Subcommand};
 use quorate_client::{ClientConfig, Consistency};
@@ -88,7 +87,8 @@ pub(crate) async fn run(command: &ClientCommand, output: Output) -> Result<(), F
         let changed = file.write(&description, &plugin_name)?;
         return output.print(&Generated::File { file: out.display().to_string(), changed });
     }
-    let language = arguments.lang.ok_or_else(|| usage("writing to standard output requires --lang"))?;
+    let language =
+        arguments.lang.ok_or_else(|| Failure::usage("writing to standard output requires --lang"))?;
     let (description, plugin_name) = load(arguments).await?;
     let source = client_file::source(&description, kind, language, name, package.as_deref(), &plugin_name)?;
     output.print(&Generated::Source { source: &source })
@@ -103,9 +103,9 @@ async fn load(arguments: &GenerateArguments) -> Result<(Description, String), Fa
         let name = plugin.split(['/', '@']).nth(1).unwrap_or_default();
         return Ok((describe::parse(&group, &json)?, name.to_owned()));
     }
-    let file = arguments.file.as_ref().ok_or_else(|| usage("specify a file or --group"))?;
+    let file = arguments.file.as_ref().ok_or_else(|| Failure::usage("specify a file or --group"))?;
     if *file == *"-" && arguments.name.is_none() {
-        return Err(usage("reading standard input requires --name"));
+        return Err(Failure::usage("reading standard input requires --name"));
     }
     Ok((read(file)?, client_file::file_name(file)))
 }

@@ -8,10 +8,3 @@ pub(super) mod pending;
 pub(super) mod timers;
 
 pub(super) use component::describe_component;
-
-use quorate_command::{exit::Exit, failure::Failure};
-use quorate_proto::reason;
-
-fn usage(message: impl Into<String>) -> Failure {
-    Failure::new(reason::INVALID_ARGUMENT, message).exit(Exit::Usage)
-}

@@ -3,6 +3,7 @@
 mod conversions;
 
 use super::exit::Exit;
+use quorate_proto::reason;
 use serde::Serialize;
 use std::fmt;
 
@@ -27,6 +28,11 @@ impl Failure {
     /// Creates a failure without a cause or remedy, which exits with [`Exit::Failed`].
     pub fn new(reason: impl Into<String>, message: impl Into<String>) -> Self {
         Self { reason: reason.into(), message: message.into(), cause: None, cure: None, exit: Exit::Failed }
+    }
+
+    /// Creates the failure of a command whose arguments are wrong, which exits with [`Exit::Usage`].
+    pub fn usage(message: impl Into<String>) -> Self {
+        Self::new(reason::INVALID_ARGUMENT, message).exit(Exit::Usage)
     }
 
     /// Sets the underlying cause.

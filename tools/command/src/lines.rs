@@ -1,6 +1,6 @@
 //! Reads input files and standard input, either whole or with one command per line, as for `submit --lines`.
 
-use super::{exit::Exit, failure::Failure};
+use super::failure::Failure;
 use bytes::Bytes;
 use indicatif::{ProgressBar, ProgressStyle};
 use quorate_proto::reason;
@@ -243,9 +243,8 @@ pub(crate) fn is_stdin(path: &Path) -> bool {
 fn claim_stdin() -> Result<io::Stdin, Failure> {
     static CLAIMED: AtomicBool = AtomicBool::new(false);
     if CLAIMED.swap(true, Ordering::Relaxed) {
-        return Err(Failure::new(reason::INVALID_ARGUMENT, "two arguments read standard input")
-            .remedy("use `-` for only one of them, and a file for the other")
-            .exit(Exit::Usage));
+        return Err(Failure::usage("two arguments read standard input")
+            .remedy("use `-` for only one of them, and a file for the other"));
     }
     Ok(io::stdin())
 }

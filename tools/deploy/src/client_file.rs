@@ -1,6 +1,6 @@
 //! Writes a generated client or stub to a file.
 
-use quorate_command::{exit::Exit, failure::Failure};
+use quorate_command::failure::Failure;
 use quorate_proto::reason;
 use quorate_schema::{
     Description,
@@ -55,7 +55,7 @@ impl ClientFile {
         package: Option<String>,
     ) -> Result<Self, Failure> {
         let language = language.or_else(|| path.extension()?.to_str()?.parse().ok()).ok_or_else(|| {
-            usage(format!("cannot determine the language of {}", path.display()))
+            Failure::usage(format!("cannot determine the language of {}", path.display()))
                 .remedy("use a file name that ends with .rs, .ts, .py, .go or .java")
         })?;
         let path = path::absolute(path).map_err(|error| write_failure(path, &error))?;
@@ -63,7 +63,7 @@ impl ClientFile {
         if let Some(name) =
             name.as_ref().filter(|name| language == Language::Java && **name != file_name(&path))
         {
-            return Err(usage(format!("the Java class {name} must be in a file named {name}.java"))
+            return Err(Failure::usage(format!("the Java class {name} must be in a file named {name}.java"))
                 .remedy("rename the file"));
         }
         let package = package.or_else(|| package_of(&path, language));
@@ -122,7 +122,8 @@ pub fn source(
         None => named(client_name(plugin_name)).or_else(|_| named(client_name(plugin_name) + "Client")),
     }
     .map_err(|problem| {
-        usage(problem).remedy("change --lang, --name or --package, or the path from which they are derived")
+        Failure::usage(problem)
+            .remedy("change --lang, --name or --package, or the path from which they are derived")
     })
 }
 
@@ -193,8 +194,4 @@ fn replace(path: &Path, source: &str) -> io::Result<()> {
 fn write_failure(path: &Path, error: &io::Error) -> Failure {
     Failure::new(reason::FILE_FAILED, format!("failed to write {}: {error}", path.display()))
         .remedy("specify a file in a writable directory")
-}
-
-fn usage(message: impl Into<String>) -> Failure {
-    Failure::new(reason::INVALID_ARGUMENT, message).exit(Exit::Usage)
 }

@@ -6,8 +6,7 @@ use super::{
 };
 use quorate_catalog::limits::{GROUP_REPLICAS_MAX, RANGES_MAX, RESHARDING_DELAY_MS_MAX, SPLIT_BYTES_MIN};
 use quorate_client::{Partitioning, ShardingOptions, ShardingPolicy};
-use quorate_command::{exit::Exit, failure::Failure, limits::parse_size, lines::read_text};
-use quorate_proto::reason;
+use quorate_command::{failure::Failure, limits::parse_size, lines::read_text};
 use quorate_replica::tables::CONSUMERS_MAX;
 use quorate_server::{
     config::{ConfigError, SourceLocation},
@@ -169,7 +168,7 @@ impl Parser<'_> {
     fn error(&self, span: Range<usize>, message: &str, remedy: &str) -> Failure {
         let location = SourceLocation::new(self.text, span);
         let error = ConfigError::InFile { path: self.path.to_owned(), location, reason: message.to_owned() };
-        Failure::new(reason::INVALID_ARGUMENT, error.to_string()).remedy(remedy).exit(Exit::Usage)
+        Failure::usage(error.to_string()).remedy(remedy)
     }
 
     fn unknown_plugin(&self, name: &Spanned<String>) -> Failure {

@@ -3,9 +3,8 @@
 use super::{event::Event, gateway::DevGateway, plugin::DevPlugin, watcher::Watcher};
 use clap::Args;
 use quorate_client::{Client, ClientConfig};
-use quorate_command::{exit::Exit, failure::Failure, output::Output};
+use quorate_command::{failure::Failure, output::Output};
 use quorate_deploy::{Application, file, links, order::Order};
-use quorate_proto::reason;
 use quorate_server::restart::has_restarted;
 use quorate_types::{GroupName, TenantName};
 use std::{
@@ -88,14 +87,17 @@ impl Session {
         let (application, plugins) = if file::is_application(&path) {
             if group.is_some() || !clients.is_empty() {
                 let remedy = "list the groups, and each plugin's `clients`, in the file";
-                return Err(usage("--group and --client do not apply to an application file", remedy));
+                return Err(
+                    Failure::usage("--group and --client do not apply to an application file").remedy(remedy)
+                );
             }
             let path = file::locate(&path);
             let application = ApplicationFile { watcher: Watcher::of_file(&path), path, tenant };
             let plugins = application.load(&mut gateway, must_reset)?;
             (Some(application), plugins)
         } else if tenant.is_some() {
-            return Err(usage("--tenant applies only to an application file", "use --group TENANT/NAME"));
+            return Err(Failure::usage("--tenant applies only to an application file")
+                .remedy("use --group TENANT/NAME"));
         } else {
             (None, vec![DevPlugin::single(path, group, &clients, must_reset)?])
         };
@@ -166,8 +168,4 @@ impl Session {
             }
         }
     }
-}
-
-fn usage(message: &str, remedy: &str) -> Failure {
-    Failure::new(reason::INVALID_ARGUMENT, message).remedy(remedy).exit(Exit::Usage)
 }

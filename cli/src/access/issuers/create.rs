@@ -1,6 +1,6 @@
 //! Implements `quorate issuer create`.
 
-use super::{parse_name, parse_period, read_keys, report::IssuerReport, usage};
+use super::{parse_name, parse_period, read_keys, report::IssuerReport};
 use crate::{
     access::{
         oidc::{ProviderArguments, ProviderClient, parse_login_parameter},
@@ -102,7 +102,7 @@ pub(super) async fn run(arguments: CreateArguments, output: Output) -> Result<()
     };
     if is_missing {
         let remedy = "use TENANT/NAME with --groups for end users, or NAME with --role for operators";
-        return Err(usage(format!("the issuer {name} needs {option}"), remedy));
+        return Err(Failure::usage(format!("the issuer {name} needs {option}")).remedy(remedy));
     }
     let client_secret = arguments.client_secret_file.as_deref().map(read_client_secret).transpose()?;
     let needs_sign_in = client_secret.is_some() || !login_parameters.is_empty();
@@ -129,7 +129,7 @@ pub(super) async fn run(arguments: CreateArguments, output: Output) -> Result<()
     };
     if needs_sign_in && sign_in.is_none() {
         let remedy = "omit --client-secret-file and --login-parameter";
-        return Err(usage("the provider has no endpoints for signing in", remedy));
+        return Err(Failure::usage("the provider has no endpoints for signing in").remedy(remedy));
     }
     let mut audiences = audiences.into_iter();
     let settings = IssuerSettings {
@@ -201,7 +201,7 @@ fn read_client_secret(path: &Path) -> Result<String, Failure> {
     // Google offers a JSON file for download.
     if secret.is_empty() || secret.starts_with("{\"") || secret.contains(char::is_control) {
         let message = format!("{} does not contain a client secret", path.display());
-        return Err(usage(message, "save only the secret itself, on one line"));
+        return Err(Failure::usage(message).remedy("save only the secret itself, on one line"));
     }
     Ok(secret.to_owned())
 }

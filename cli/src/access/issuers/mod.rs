@@ -11,7 +11,6 @@ use quorate_catalog::IssuerName;
 use quorate_client::ClientConfig;
 use quorate_command::{exit::Exit, failure::Failure, lines, output::Output};
 use quorate_jwt::{KEY_SET_BYTES_MAX, KeySet};
-use quorate_proto::reason;
 use quorate_types::{NameError, TenantName};
 use report::{IssuerDeleted, IssuerList, IssuerReport};
 use std::{path::Path, time::Duration};
@@ -90,13 +89,10 @@ fn parse_period(text: &str) -> Result<Duration, String> {
 fn read_keys(path: &Path) -> Result<KeySet, Failure> {
     KeySet::parse(&lines::read_text(path, KEY_SET_BYTES_MAX)?).map_err(|error| {
         let message = format!("cannot use the keys in {}", path.display());
-        usage(message, "save the document at the provider's `jwks_uri`, or omit --keys")
+        Failure::usage(message)
+            .remedy("save the document at the provider's `jwks_uri`, or omit --keys")
             .cause(error.to_string())
     })
-}
-
-fn usage(message: impl Into<String>, remedy: &str) -> Failure {
-    Failure::new(reason::INVALID_ARGUMENT, message).remedy(remedy).exit(Exit::Usage)
 }
 
 #[cfg(test)]

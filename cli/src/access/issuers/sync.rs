@@ -4,7 +4,7 @@
 //! key set every few seconds, and writes it to the cluster when it has changed. It also writes unchanged keys once per
 //! period, which tells the cluster that they are not stale.
 
-use super::{parse_name, parse_period, read_keys, report::IssuerReport, usage};
+use super::{parse_name, parse_period, read_keys, report::IssuerReport};
 use crate::{
     access::oidc::{ProviderArguments, ProviderClient},
     arguments::ServerArguments,
@@ -84,7 +84,7 @@ struct Written {
 pub(super) async fn run(arguments: &SyncArguments, output: Output) -> Result<Exit, Failure> {
     let reads_repeatedly = arguments.every.is_some() || arguments.names.len() > 1;
     if reads_repeatedly && arguments.keys.as_deref() == Some(Path::new("-")) {
-        return Err(usage("standard input can be read only once", "pass a file to --keys"));
+        return Err(Failure::usage("standard input can be read only once").remedy("pass a file to --keys"));
     }
     let client = connection::client(&arguments.server, ClientConfig::default())?;
     if let Some(period) = arguments.every {
@@ -139,7 +139,8 @@ fn targets<'a>(arguments: &'a SyncArguments, issuers: &[Issuer]) -> Result<Vec<T
         let source = match &arguments.keys {
             // One provider could otherwise sign for the users of another.
             Some(_) if targets.iter().any(|other| other.url != url) => {
-                return Err(usage("--keys cannot apply to different providers", "run one command for each"));
+                return Err(Failure::usage("--keys cannot apply to different providers")
+                    .remedy("run one command for each"));
             }
             Some(file) => KeySource::File(file),
             None => {

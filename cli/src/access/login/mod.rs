@@ -16,7 +16,6 @@ use crate::{arguments::ServerArguments, shared::connection};
 use clap::Args;
 use quorate_client::{ClientConfig, SignInProvider};
 use quorate_command::{
-    exit::Exit,
     failure::Failure,
     output::{Output, Report, note, time},
 };
@@ -129,9 +128,7 @@ fn select(mut providers: Vec<SignInProvider>, name: Option<&str>) -> Result<Sign
     let failure = match (<[_; 1]>::try_from(providers), name) {
         (Ok([provider]), _) => return Ok(provider),
         (_, Some(name)) => Failure::new(reason::ISSUER_NOT_FOUND, format!("cannot sign in with {name}")),
-        (_, None) => {
-            Failure::new(reason::INVALID_ARGUMENT, "the cluster has several issuers").exit(Exit::Usage)
-        }
+        (_, None) => Failure::usage("the cluster has several issuers"),
     };
     Err(failure.remedy(remedy))
 }

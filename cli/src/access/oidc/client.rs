@@ -60,10 +60,10 @@ impl ProviderClient {
     /// Checks the issuer URL, and reads the CA certificates. `timeout` applies to each request.
     pub(crate) fn new(issuer: &str, authorities: Option<&Path>, timeout: Duration) -> Result<Self, Failure> {
         let url = secure_url(issuer, true).map_err(|failure| failure.exit(Exit::Usage))?;
-        let authorities = authorities.map(quorate_tls::read_authorities).transpose().map_err(|error| {
-            Failure::new(reason::INVALID_ARGUMENT, format!("--provider-authorities: {error}"))
-                .exit(Exit::Usage)
-        })?;
+        let authorities = authorities
+            .map(quorate_tls::read_authorities)
+            .transpose()
+            .map_err(|error| Failure::usage(format!("--provider-authorities: {error}")))?;
         Ok(Self { issuer: issuer.to_owned(), allows_http: url.scheme() == "http", authorities, timeout })
     }
 

@@ -10,7 +10,6 @@ use quorate_command::{
     limits,
     output::{Output, Report, note},
 };
-use quorate_proto::reason;
 use quorate_types::TenantName;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -125,15 +124,14 @@ impl TenantQuotaArguments {
             weight: self.weight,
             limits_max: self.limits.iter().cloned().map(|(name, max)| LimitMax { name, max }).collect(),
         });
-        let usage = |message: String| Failure::new(reason::INVALID_ARGUMENT, message).exit(Exit::Usage);
         if requested.is_empty() && self.remove.is_empty() {
             let name = &self.name;
-            return Err(usage(format!("no quota is named for tenant {name}")).remedy(format!(
+            return Err(Failure::usage(format!("no quota is named for tenant {name}")).remedy(format!(
                 "show the quotas with `quorate tenant describe {name}`, or remove all with `--weight 100` alone"
             )));
         }
         if let Some(conflicting) = self.remove.iter().find(|name| requested.contains_key(*name)) {
-            return Err(usage(format!("the quota {conflicting} is both set and removed"))
+            return Err(Failure::usage(format!("the quota {conflicting} is both set and removed"))
                 .remedy("omit one of the two options"));
         }
         Ok(requested)

@@ -11,7 +11,6 @@ use clap::{Args, value_parser};
 use indicatif::ProgressBar;
 use plugins::Loader;
 use quorate_command::{
-    exit::Exit,
     failure::Failure,
     lines::read_text,
     output::{Output, note},
@@ -114,7 +113,7 @@ fn simulate(
     let (first, count) = arguments.seed.map_or((arguments.first_seed, arguments.seeds), |seed| (seed, 1));
     let last = first
         .checked_add(count - 1)
-        .ok_or_else(|| usage("the last seed exceeds 64 bits".into(), "lower --first-seed"))?;
+        .ok_or_else(|| Failure::usage("the last seed exceeds 64 bits").remedy("lower --first-seed"))?;
     let file = arguments.config.clone().unwrap_or_else(|| directory.join(CONFIG_FILE));
     let has_config = arguments.config.is_some() || file.exists();
     let text = if has_config { read_text(&file, CONFIG_BYTES_MAX)? } else { String::new() };
@@ -162,10 +161,6 @@ fn parent(file: &Path) -> &Path {
     file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-fn usage(message: String, remedy: &str) -> Failure {
-    Failure::new(reason::INVALID_ARGUMENT, message).remedy(remedy).exit(Exit::Usage)
-}
-
 fn to_failure(error: &SimulationError, file: &Path, text: &str) -> Failure {
     let message = printable_lines(&error.to_string());
     let remedy = match error {
@@ -180,8 +175,6 @@ fn to_failure(error: &SimulationError, file: &Path, text: &str) -> Failure {
                 .remedy("retry with --jobs 1, in case the machine is overloaded");
         }
     };
-    usage(
-        format!("{}: {message}", file.display()),
-        remedy.unwrap_or("see docs/plugins/simulate.md for the format"),
-    )
+    Failure::usage(format!("{}: {message}", file.display()))
+        .remedy(remedy.unwrap_or("see docs/plugins/simulate.md for the format"))
 }

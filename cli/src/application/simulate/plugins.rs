@@ -1,6 +1,5 @@
 //! Builds and compiles the plugins of a simulation.
 
-use super::usage;
 use crate::plugin::test::{build, compile};
 use bytes::Bytes;
 use indicatif::ProgressBar;
@@ -61,7 +60,9 @@ impl<'a> Loader<'a> {
         }
         if application.groups.values().all(|group| group.previous.is_none()) {
             let message = format!("{} has none of the groups that are simulated", path.display());
-            return Err(usage(message, "name an earlier version of the same plugin or application"));
+            return Err(
+                Failure::usage(message).remedy("name an earlier version of the same plugin or application")
+            );
         }
         Ok(())
     }

@@ -15,9 +15,9 @@ use quorate_backup::{
     plan::{History, HistoryId, Inventory, ResolveError, Scope, Selector, Target},
     replay::{ReplayOptions, Span},
 };
-use quorate_command::{exit::Exit, failure::Failure, output::note};
+use quorate_command::{failure::Failure, output::note};
 use quorate_machine::CodeCacheConfig;
-use quorate_proto::{errors, reason};
+use quorate_proto::errors;
 use quorate_types::GroupName;
 use std::path::PathBuf;
 
@@ -121,7 +121,7 @@ impl ReplayArguments {
             if end.index < start.index {
                 let message =
                     format!("the start, index {}, is after the end, index {}", start.index, end.index);
-                return Err(Failure::new(reason::INVALID_ARGUMENT, message).exit(Exit::Usage));
+                return Err(Failure::usage(message));
             }
             if end.history.id != start.history.id || end.index > last {
                 let message = format!("the archived log that contains index {} ends at {last}", start.index);

@@ -8,8 +8,7 @@ use crate::{
 use clap::{Args, builder::TypedValueParser, value_parser};
 use quorate_backup::restore::{Placement, RestoreOptions, Restorer};
 use quorate_client::ClientConfig;
-use quorate_command::{exit::Exit, failure::Failure, limits, output::Output};
-use quorate_proto::reason;
+use quorate_command::{failure::Failure, limits, output::Output};
 use quorate_types::{ExecutionVersion, SettingsEdit};
 use tokio_util::sync::CancellationToken;
 
@@ -54,8 +53,8 @@ impl TargetArguments {
         cancel: CancellationToken,
     ) -> Result<Restorer, Failure> {
         let limits = self.limits.iter().map(|(name, value)| (name.as_str(), *value));
-        let settings = SettingsEdit::new(self.execution, limits)
-            .map_err(|error| Failure::new(reason::INVALID_ARGUMENT, error.to_string()).exit(Exit::Usage))?;
+        let settings =
+            SettingsEdit::new(self.execution, limits).map_err(|error| Failure::usage(error.to_string()))?;
         let placement = Placement {
             replicas: self.replicas,
             nodes: self.nodes.clone(),

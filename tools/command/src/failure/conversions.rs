@@ -61,11 +61,9 @@ impl From<ProcessError> for Failure {
             ProcessError::Start(error) => error.into(),
             ProcessError::Restart(_) => Self::new(reason::INTERNAL, message).remedy("start the node again"),
             ProcessError::Signals(_) | ProcessError::Thread(_) => Self::new(reason::INTERNAL, message),
-            ProcessError::LogFilter { .. } => Self::new(reason::INVALID_ARGUMENT, message)
-                .remedy(
-                    "specify a level, such as info, or levels per module, such as warn,quorate_server=debug",
-                )
-                .exit(Exit::Usage),
+            ProcessError::LogFilter { .. } => Self::usage(message).remedy(
+                "specify a level, such as info, or levels per module, such as warn,quorate_server=debug",
+            ),
         }
     }
 }

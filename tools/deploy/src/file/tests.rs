@@ -1,6 +1,7 @@
 //! Tests of the application file's syntax and errors.
 
 use super::*;
+use quorate_command::exit::Exit;
 use std::fs;
 
 /// A valid file of five lines, which ends in the table of a group.
