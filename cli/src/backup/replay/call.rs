@@ -5,7 +5,7 @@ use crate::shared::payload::Payload;
 use quorate_backup::plan::format_time;
 use quorate_replica::{
     Command, ConsumerChange, ConsumerCommand, Receipt,
-    ports::{Call, LogLine, Outcome, TrapKind},
+    ports::{Call, LogLine, Outcome},
     replayer::{CallInput, ReplayedEntry},
     tables::{RetentionAnswer, SessionAnswer},
 };
@@ -181,7 +181,7 @@ impl From<&Outcome> for OutcomeReport {
             Outcome::Rejection(rejection) => Self::Rejection { rejection: Payload(rejection.clone()) },
             Outcome::Trapped(trap) => {
                 let (message, trace) = split_trace(&trap.message);
-                Self::Trapped { trap: trap_name(trap.kind), message, trace }
+                Self::Trapped { trap: trap.kind.name(), message, trace }
             }
             Outcome::Range(_) => skipped("the range did not serve its routing key"),
             Outcome::Frozen => skipped("the group was frozen"),
@@ -197,19 +197,6 @@ impl From<&Outcome> for OutcomeReport {
                 skipped(&format!("the host reported the outcome `{}`", outcome.kind().name()))
             }
         }
-    }
-}
-
-fn trap_name(kind: TrapKind) -> &'static str {
-    match kind {
-        TrapKind::OutOfFuel => "out_of_fuel",
-        TrapKind::OutOfMemory => "out_of_memory",
-        TrapKind::StackOverflow => "stack_overflow",
-        TrapKind::LimitExceeded => "limit_exceeded",
-        TrapKind::NotAllowed => "not_allowed",
-        TrapKind::Instruction => "instruction",
-        TrapKind::Watchdog => "watchdog",
-        TrapKind::EntryFull => "entry_full",
     }
 }
 

@@ -140,6 +140,33 @@ pub enum TrapKind {
 }
 
 impl TrapKind {
+    /// Every kind, in the order of their codes.
+    pub const ALL: [Self; 8] = [
+        Self::OutOfFuel,
+        Self::OutOfMemory,
+        Self::StackOverflow,
+        Self::LimitExceeded,
+        Self::NotAllowed,
+        Self::Instruction,
+        Self::Watchdog,
+        Self::EntryFull,
+    ];
+
+    /// Returns the stable name of this kind, as used in metric labels and JSON.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::OutOfFuel => "out_of_fuel",
+            Self::OutOfMemory => "out_of_memory",
+            Self::StackOverflow => "stack_overflow",
+            Self::LimitExceeded => "limit_exceeded",
+            Self::NotAllowed => "not_allowed",
+            Self::Instruction => "instruction",
+            Self::Watchdog => "watchdog",
+            Self::EntryFull => "entry_full",
+        }
+    }
+
     /// Returns the stable code of this kind, as used in digests and on the wire.
     #[must_use]
     pub fn code(self) -> u8 {
@@ -157,17 +184,7 @@ impl TrapKind {
 
     /// Returns the kind with this code, or `None` if the code is unknown.
     pub(crate) fn from_code(code: u8) -> Option<Self> {
-        let all = [
-            Self::OutOfFuel,
-            Self::OutOfMemory,
-            Self::StackOverflow,
-            Self::LimitExceeded,
-            Self::NotAllowed,
-            Self::Instruction,
-            Self::EntryFull,
-            Self::Watchdog,
-        ];
-        all.into_iter().find(|kind| kind.code() == code)
+        Self::ALL.into_iter().find(|kind| kind.code() == code)
     }
 
     /// Returns whether the trap may depend on the instance's earlier calls, in which case the call is retried

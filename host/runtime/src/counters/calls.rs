@@ -25,18 +25,7 @@ impl CallKind {
     }
 }
 
-/// The metric label of each `TrapKind`, in the order of the trap codes, which start at 1.
-const TRAP_CAUSES: [&str; 8] = [
-    "out_of_fuel",
-    "out_of_memory",
-    "stack_overflow",
-    "limit_exceeded",
-    "not_allowed",
-    "instruction",
-    "watchdog",
-    "entry_full",
-];
-
+/// Returns the position in `TrapKind::ALL`.
 fn trap_index(kind: TrapKind) -> usize {
     usize::from(kind.code()) - 1
 }
@@ -46,7 +35,7 @@ fn trap_index(kind: TrapKind) -> usize {
 pub(crate) struct CallTally {
     replies: u64,
     rejections: u64,
-    traps: [u64; TRAP_CAUSES.len()],
+    traps: [u64; TrapKind::ALL.len()],
     fuel: u64,
 }
 
@@ -89,7 +78,7 @@ impl CallTally {
 pub(crate) struct CallCounters {
     replies: Counter,
     rejections: Counter,
-    traps: [Counter; TRAP_CAUSES.len()],
+    traps: [Counter; TrapKind::ALL.len()],
     fuel: Counter,
 }
 
@@ -121,9 +110,10 @@ pub(crate) fn families(calls: &[CallCounters; CallKind::ALL.len()]) -> Vec<Famil
     let [commands, timers, queries, callbacks] = calls;
     let by_kind = || CallKind::ALL.into_iter().zip(calls);
     let traps = by_kind().flat_map(|(kind, calls)| {
-        let labels =
-            move |cause: &&str| vec![("call", kind.name().to_owned()), ("cause", (*cause).to_owned())];
-        TRAP_CAUSES.iter().map(labels).zip(calls.traps.iter().map(Counter::get))
+        let labels = move |cause: &TrapKind| {
+            vec![("call", kind.name().to_owned()), ("cause", cause.name().to_owned())]
+        };
+        TrapKind::ALL.iter().map(labels).zip(calls.traps.iter().map(Counter::get))
     });
     let has_fuel = |(kind, _): &(CallKind, &CallCounters)| *kind != CallKind::Callback;
     let fuel = by_kind().filter(has_fuel).map(|(kind, calls)| (label("call", kind.name()), calls.fuel.get()));
@@ -175,7 +165,7 @@ mod tests {
             (TrapKind::EntryFull, "entry_full"),
         ];
         for (kind, name) in kinds {
-            assert_eq!(TRAP_CAUSES[trap_index(kind)], name);
+            assert_eq!(TrapKind::ALL[trap_index(kind)].name(), name);
         }
     }
 
