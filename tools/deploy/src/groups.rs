@@ -1,6 +1,6 @@
 //! Operations on one group that deployments share with the commands of `quorate group`.
 
-use quorate_client::{Client, Group, ReconfigureGroupRequest};
+use quorate_client::{Client, DescribeGroupResponse, Group, ReconfigureGroupRequest};
 use quorate_command::{failure::Failure, output::time};
 use quorate_proto::{
     errors, reason,
@@ -10,7 +10,11 @@ use quorate_types::GroupName;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The first interval for polling a change in progress. It is short because `quorate dev` waits on every save.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
+/// Between those bounds, the interval is the time waited so far, divided by this number.
+const POLL_INTERVAL_DIVISOR: u32 = 50;
 
 /// Returns the names of a sharded group's ranges, or the group's own name if it is not sharded.
 pub async fn range_names(client: &Client, name: &GroupName) -> Result<Vec<String>, Failure> {
@@ -36,43 +40,57 @@ pub async fn reconfigure(
     if number == 0 {
         return Ok(None);
     }
-    let deadline = Instant::now() + client.config().deadline;
+    // The reconfiguration is not listed until the responding node has applied the request.
+    let is_done = |upgrade: &Upgrade| upgrade.number == number && (no_wait || upgrade.outcome.is_some());
+    let described = describe_until(client, name, "the reconfiguration", |described| {
+        described.upgrades.iter().any(is_done)
+    })
+    .await?;
+    let found = described.upgrades.into_iter().find(is_done);
+    let outcome = found.as_ref().and_then(|found| found.outcome.as_ref());
+    if let Some(failed) = outcome.filter(|outcome| !outcome.failure.is_empty()) {
+        let kind = errors::RECONFIGURATION_FAILED;
+        let message = if described.group.is_some_and(|group| group.sharding.is_some()) {
+            format!(
+                "some ranges of {name} may have the new settings; to undo that, set the previous values: {}",
+                failed.failure
+            )
+        } else {
+            format!("{name} keeps its settings: {}", failed.failure)
+        };
+        let remedy = if request.limits.as_ref().is_some_and(|limits| limits.event_retention_ms == Some(0)) {
+            format!(
+                "remove each consumer that `quorate consumer list {name}` shows with `quorate consumer delete`"
+            )
+        } else {
+            kind.remedy.to_owned()
+        };
+        return Err(Failure::new(kind.reason, message).remedy(remedy));
+    }
+    Ok(found)
+}
+
+/// Describes a group until `is_done` accepts the description. If the client's deadline passes first, the error says
+/// that `change` is still in progress.
+pub(crate) async fn describe_until(
+    client: &Client,
+    name: &str,
+    change: &str,
+    is_done: impl Fn(&DescribeGroupResponse) -> bool,
+) -> Result<DescribeGroupResponse, Failure> {
+    let started = Instant::now();
     loop {
-        // The reconfiguration is not listed until the responding node has applied the request.
         let described = client.describe_group(name).await?;
-        let found = described.upgrades.into_iter().find(|upgrade| upgrade.number == number);
-        let outcome = found.as_ref().and_then(|found| found.outcome.as_ref());
-        if let Some(failed) = outcome.filter(|outcome| !outcome.failure.is_empty()) {
-            let kind = errors::RECONFIGURATION_FAILED;
-            let message = if described.group.is_some_and(|group| group.sharding.is_some()) {
-                format!(
-                    "some ranges of {name} may have the new settings; to undo that, set the previous values: {}",
-                    failed.failure
-                )
-            } else {
-                format!("{name} keeps its settings: {}", failed.failure)
-            };
-            let remedy = if request.limits.as_ref().is_some_and(|limits| limits.event_retention_ms == Some(0))
-            {
-                format!(
-                    "remove each consumer that `quorate consumer list {name}` shows with `quorate consumer delete`"
-                )
-            } else {
-                kind.remedy.to_owned()
-            };
-            return Err(Failure::new(kind.reason, message).remedy(remedy));
+        if is_done(&described) {
+            return Ok(described);
         }
-        if outcome.is_some() || (no_wait && found.is_some()) {
-            return Ok(found);
-        }
-        if Instant::now() >= deadline {
+        if started.elapsed() >= client.config().deadline {
             let kind = errors::UPGRADE_UNDER_WAY;
-            let message = format!(
-                "the reconfiguration of {name} is still in progress, and continues without this command"
-            );
+            let message =
+                format!("{change} of {name} is still in progress, and continues without this command");
             return Err(Failure::new(kind.reason, message).remedy(kind.remedy.replace("GROUP", name)));
         }
-        sleep(POLL_INTERVAL).await;
+        sleep((started.elapsed() / POLL_INTERVAL_DIVISOR).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)).await;
     }
 }
 

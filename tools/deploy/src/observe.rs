@@ -1,25 +1,17 @@
 //! Reads the part of a cluster's state that a plan depends on.
 
 use super::Target;
-use crate::groups::newest_detached;
+use crate::groups::{describe_until, newest_detached};
 use quorate_client::{Client, DescribeGroupResponse, Group, ListConsumersResponse, Node, Plugin};
 use quorate_command::failure::Failure;
-use quorate_proto::{errors, reason};
+use quorate_proto::reason;
 use quorate_runtime::ShardedCursor;
 use quorate_schema::Description;
 use quorate_types::{GroupName, PluginDigest, PluginName};
 use std::{
     collections::{BTreeMap, BTreeSet},
     iter,
-    time::Duration,
 };
-use tokio::time::{Instant, sleep};
-
-/// The first interval for polling an upgrade in progress. It is short because `quorate dev` waits on every save.
-const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
-const POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
-/// Between those bounds, the interval is the time waited so far, divided by this number.
-const POLL_INTERVAL_DIVISOR: u32 = 50;
 
 /// What the cluster has of one plugin and its groups.
 #[derive(Debug, Default)]
@@ -125,21 +117,11 @@ pub(super) async fn wait_for_changes(
     name: &str,
     number: u64,
 ) -> Result<DescribeGroupResponse, Failure> {
-    let started = Instant::now();
-    loop {
-        let described = client.describe_group(name).await?;
+    describe_until(client, name, "a change", |described| {
         let is_current = described.group.as_ref().is_some_and(|group| group.upgrades_asked >= number);
-        if is_current && described.upgrades.last().is_none_or(|upgrade| upgrade.outcome.is_some()) {
-            return Ok(described);
-        }
-        if started.elapsed() >= client.config().deadline {
-            let kind = errors::UPGRADE_UNDER_WAY;
-            let message =
-                format!("a change of {name} is still in progress, and continues without this command");
-            return Err(Failure::new(kind.reason, message).remedy(kind.remedy.replace("GROUP", name)));
-        }
-        sleep((started.elapsed() / POLL_INTERVAL_DIVISOR).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)).await;
-    }
+        is_current && described.upgrades.last().is_none_or(|upgrade| upgrade.outcome.is_some())
+    })
+    .await
 }
 
 #[cfg(test)]
