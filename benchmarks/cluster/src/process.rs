@@ -4,7 +4,7 @@
 use crate::figures::log_progress;
 pub(crate) use quorate_end_to_end::memory::{peak_bytes, resident_bytes};
 use quorate_measure::{
-    CpuTicks,
+    CpuTicks, TICK_MS,
     cpu_time::{self as threads, Threads},
     io_counter,
 };
@@ -14,8 +14,6 @@ use tokio::{
     time::sleep,
 };
 
-/// The kernel reports CPU time in hundredths of a second.
-const TICKS_PER_SECOND: u64 = 100;
 /// The nodes count as idle when together they use at most this much CPU time per second.
 /// `SETTLING_SECONDS_MAX` limits the wait for that.
 const IDLE_CPU_TIME_MAX: Duration = Duration::from_millis(50);
@@ -32,7 +30,7 @@ pub(crate) fn cpu_time(process: u32) -> Duration {
     let (_, fields) = stat.rsplit_once(')').expect("a name in parentheses");
     let number = |field: &str| field.parse::<u64>().expect("a number of ticks");
     let ticks: u64 = fields.split_whitespace().skip(11).take(2).map(number).sum();
-    Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND)
+    Duration::from_millis(ticks * TICK_MS)
 }
 
 /// Measures a process's CPU time over periods too short for [`cpu_time`]. Omits threads that exit meanwhile.

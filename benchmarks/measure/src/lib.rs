@@ -9,7 +9,7 @@ use std::{fs, time::Duration};
 /// in earlier ones.
 const STEAL_INDEX: usize = 7;
 /// The kernel counts CPU time in hundredths of a second.
-const TICK_MS: u64 = 10;
+pub const TICK_MS: u64 = 10;
 
 /// The cumulative time of all CPUs since boot, in clock ticks.
 pub struct CpuTicks {
