@@ -12,7 +12,7 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
-const SUMMARY: &str = "docs/SUMMARY.md";
+pub(super) const SUMMARY: &str = "docs/SUMMARY.md";
 const IMAGE_EXTENSIONS: [&str; 3] = ["jpg", "png", "svg"];
 
 /// Returns the files of mdBook's source directory, by relative path.
@@ -125,7 +125,7 @@ pub(super) fn extension(path: &Path) -> &str {
 }
 
 /// Returns the repository path that a relative link on `page` points to.
-fn resolve(page: &Path, link: &str) -> Result<PathBuf> {
+pub(super) fn resolve(page: &Path, link: &str) -> Result<PathBuf> {
     let mut path = PathBuf::new();
     for component in page.with_file_name(link).components() {
         match component {

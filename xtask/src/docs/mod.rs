@@ -3,6 +3,7 @@
 mod book;
 #[cfg(test)]
 mod tests;
+mod words;
 
 use crate::{cargo, paths, tools};
 use anyhow::{Context, Result};
@@ -25,6 +26,9 @@ pub(crate) fn run() -> Result<()> {
     let site = paths::manual()?;
     cargo::run(Command::new(mdbook).arg("build").arg(staging.path()).arg("--dest-dir").arg(&site))
         .with_context(|| format!("cannot build the manual, which is written for mdBook {MDBOOK_VERSION}"))?;
+    for (part, words) in words::by_part(paths::checkout())? {
+        cargo::print_progress(&format!("{part}: {words} words"));
+    }
     cargo::print_progress(&format!("open {}", site.join("index.html").display()));
     Ok(())
 }

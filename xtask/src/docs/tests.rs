@@ -1,6 +1,9 @@
-//! Tests of the manual's table of contents and link rewriting.
+//! Tests of the manual's table of contents, length and link rewriting.
 
-use super::book::{assemble, extension, files_below};
+use super::{
+    book::{assemble, extension, files_below},
+    words,
+};
 use crate::paths;
 use anyhow::Result;
 use std::{collections::BTreeMap, fs, path::Path};
@@ -28,6 +31,20 @@ fn every_page_is_in_the_summary() {
             && !NOT_IN_THE_MANUAL.iter().any(|path| file.starts_with(path))
     });
     assert!(missing.is_empty(), "add these pages to docs/SUMMARY.md: {missing:?}");
+}
+
+#[test]
+fn the_main_path_stays_short() {
+    const WORDS_MAX: usize = 30_000;
+    let parts = words::by_part(paths::checkout()).expect("every page is readable");
+    let (names, words): (Vec<String>, Vec<usize>) = parts.into_iter().unzip();
+    assert_eq!(names, ["README", "Start", "Build", "Operate", "Reference"]);
+    assert!(!words.contains(&0), "{words:?}");
+    let main_path: usize = words[..3].iter().sum();
+    assert!(
+        main_path <= WORDS_MAX,
+        "the README, Start and Build have {main_path} words; cut them to {WORDS_MAX}"
+    );
 }
 
 /// Assembles a small repository in which `docs/page.md` has this text.
