@@ -18,7 +18,7 @@ pub struct Caller {
     /// The token's tenant. A token of the whole cluster has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
-    /// The token's name, which is unique within its tenant.
+    /// The token's name. Several tokens can have the same name.
     pub name: String,
     /// The token's role, such as `read` or `write`.
     pub role: String,
