@@ -26,12 +26,14 @@ const UNIT_COUNT: u64 = 4;
 const FEATURES: [&str; 4] = ["bindgen-runtime", "lz4", "lz4-sys", "static"];
 
 /// The compiler flags that the build script of `librocksdb-sys` uses on Linux, with warnings disabled.
-const FLAGS: [&str; 19] = [
+const FLAGS: [&str; 20] = [
     "-std=c++20",
     "-O2",
     "-fPIC",
     "-ffunction-sections",
     "-fdata-sections",
+    // A guess at the target of a virtual call would keep unused code, which needs the files of `EXCLUDED_PREFIXES`.
+    "-fno-devirtualize-speculatively",
     "-w",
     "-include",
     "cstdint",
