@@ -109,7 +109,7 @@ pub(crate) async fn run(arguments: SubmitArguments, output: Output) -> Result<Ex
         client.submit(&group, command).await?
     };
     let answer = Answer::from_command(submitted);
-    answer.print(output, arguments.raw)?;
+    answer.print(output, arguments.raw).map_err(|failure| answer.unprinted(failure))?;
     Ok(answer.exit())
 }
 

@@ -80,10 +80,13 @@ pub(crate) async fn run(
     let started = Instant::now();
     let submitter =
         LineSubmitter { keys, ..LineSubmitter::new(client, group, source, print_replies, output) };
-    let mut reporter = submitter.run(tokio::signal::ctrl_c()).await?;
+    let mut reporter = submitter.run(tokio::signal::ctrl_c()).await;
     reporter.bar.finish_and_clear();
     reporter.summary.set_elapsed(started.elapsed());
-    output.print(&reporter.summary)?;
+    if let Some(failure) = reporter.unprinted.or(output.print(&reporter.summary).err()) {
+        let cure = reporter.stopped_by.and_then(|stopped_by| stopped_by.cure);
+        return Err(Failure { cure, ..reporter.summary.unprinted(failure) });
+    }
     match reporter.stopped_by {
         // Take the exit status from the summary, because a command may have had a more severe outcome than
         // `failure`.
@@ -107,6 +110,7 @@ impl<'a> LineSubmitter<'a> {
             summary: Summary::default(),
             unsuccessful: 0,
             stopped_by: None,
+            unprinted: None,
         };
         Self {
             pipeline: client.pipeline(group),
@@ -129,10 +133,13 @@ impl<'a> LineSubmitter<'a> {
     }
 
     /// Submits the lines until the input ends, a failure stops it, or `interrupted` completes.
-    async fn run(mut self, interrupted: impl Future) -> Result<Reporter, Failure> {
+    async fn run(mut self, interrupted: impl Future) -> Reporter {
         let mut interrupted = pin!(interrupted);
         let mut output_closed = pin!(stdout_closed());
         loop {
+            if self.reporter.unprinted.is_some() && !self.stopped {
+                self.interrupt("standard output failed");
+            }
             if self.pipeline_failed && self.in_flight.is_empty() && !self.stopped {
                 // Queue the pending line after the commands that the pipeline returned unsent, to preserve
                 // the line order.
@@ -148,11 +155,11 @@ impl<'a> LineSubmitter<'a> {
             let can_submit = self.next.is_some() && may_send && self.in_flight.len() < self.window.commands;
             if self.in_flight.is_empty() && !can_read && !can_submit {
                 self.record_resume_line();
-                return Ok(self.reporter);
+                return self.reporter;
             }
             tokio::select! {
                 biased;
-                result = oldest_outcome(&mut self.in_flight), if !self.in_flight.is_empty() => self.on_outcome(result)?,
+                result = oldest_outcome(&mut self.in_flight), if !self.in_flight.is_empty() => self.on_outcome(result),
                 _ = &mut interrupted, if !self.stopped => self.interrupt("interrupted"),
                 // The replies can no longer be printed.
                 () = &mut output_closed, if !self.stopped && self.reporter.print_replies => {
@@ -163,7 +170,7 @@ impl<'a> LineSubmitter<'a> {
                         if let Some(command) = &line.command {
                             self.examine(command).await;
                         }
-                        self.on_line(line)?;
+                        self.on_line(line);
                     }
                     Some(Err(failure)) => self.stop(failure),
                     None => self.all_read = true,
@@ -223,7 +230,7 @@ impl<'a> LineSubmitter<'a> {
         }
     }
 
-    fn on_line(&mut self, line: Line) -> Result<(), Failure> {
+    fn on_line(&mut self, line: Line) {
         self.last_line = line.number;
         match line.command {
             Some(command) => {
@@ -231,7 +238,6 @@ impl<'a> LineSubmitter<'a> {
                     return self.reporter.report(&Answer::from_failure(failure).at_line(line.number));
                 }
                 self.next = Some((line.number, command));
-                Ok(())
             }
             None => {
                 let failure = Failure::new(
@@ -241,7 +247,7 @@ impl<'a> LineSubmitter<'a> {
                          accepts"
                     ),
                 );
-                self.reporter.report(&Answer::from_failure(failure).at_line(line.number))
+                self.reporter.report(&Answer::from_failure(failure).at_line(line.number));
             }
         }
     }
@@ -259,15 +265,15 @@ impl<'a> LineSubmitter<'a> {
         }
     }
 
-    fn on_outcome(&mut self, result: Result<Submitted, ClientError>) -> Result<(), Failure> {
-        let Some(oldest) = self.in_flight.pop_front() else { return Ok(()) };
+    fn on_outcome(&mut self, result: Result<Submitted, ClientError>) {
+        let Some(oldest) = self.in_flight.pop_front() else { return };
         self.window.answered(oldest.position, oldest.sent.elapsed());
         let answer = match result {
             Ok(submitted) => Answer::from_command(submitted),
             Err(error) if error.reason == reason::BEHIND_FAILURE => {
                 self.pipeline_failed = true;
                 self.to_resend.insert(oldest.line, oldest.command);
-                return Ok(());
+                return;
             }
             Err(error) => {
                 let can_continue = error.code == tonic::Code::InvalidArgument;
@@ -295,7 +301,7 @@ impl<'a> LineSubmitter<'a> {
         };
         let bytes_read = self.source.progress.bytes_read();
         self.reporter.update_progress(bytes_read);
-        self.reporter.report(&answer.at_line(oldest.line))
+        self.reporter.report(&answer.at_line(oldest.line));
     }
 
     /// Stops sending because of `failure`. Commands in flight are still awaited.
@@ -337,20 +343,25 @@ struct Reporter {
     summary: Summary,
     unsuccessful: u64,
     stopped_by: Option<Failure>,
+    /// The first failure to print a reply. Later outcomes are only counted.
+    unprinted: Option<Failure>,
 }
 
 impl Reporter {
-    fn report(&mut self, answer: &Answer) -> Result<(), Failure> {
+    fn report(&mut self, answer: &Answer) {
         self.summary.count(answer);
         if self.print_replies {
-            return self.bar.suspend(|| self.output.print(answer));
+            if self.unprinted.is_none() {
+                self.unprinted = self.bar.suspend(|| self.output.print(answer)).err();
+            }
+            return;
         }
         if matches!(answer.kind, AnswerKind::Reply { .. }) {
-            return Ok(());
+            return;
         }
         self.unsuccessful += 1;
         if self.output.is_json() || self.unsuccessful > PRINTED_OUTCOMES_MAX + 1 {
-            return Ok(());
+            return;
         }
         self.bar.suspend(|| {
             if self.unsuccessful <= PRINTED_OUTCOMES_MAX {
@@ -359,7 +370,6 @@ impl Reporter {
                 note("further outcomes like these are only counted; use --replies to print them all");
             }
         });
-        Ok(())
     }
 
     fn update_progress(&self, bytes_read: u64) {

@@ -143,6 +143,19 @@ impl From<Outcome> for AnswerKind {
 }
 
 impl Answer {
+    /// Adds a command's outcome to the failure to print it. Exit code 1 would invite a script to repeat an applied
+    /// command, and 0 would hide that its reply is lost.
+    pub(crate) fn unprinted(&self, failure: Failure) -> Failure {
+        let (outcome, exit) = match self.exit() {
+            Exit::Success => ("was applied", Exit::Unknown),
+            Exit::Rejected => ("was rejected", Exit::Rejected),
+            Exit::Trapped => ("trapped", Exit::Trapped),
+            _ => return failure,
+        };
+        let message = format!("the command {outcome}, but its result could not be printed");
+        Failure::new(failure.reason, message).cause(failure.message).exit(exit)
+    }
+
     /// Prints the outcome. With `raw`, a reply's bytes go to standard output unchanged, and any other outcome goes to
     /// standard error.
     pub(crate) fn print(&self, output: Output, raw: bool) -> Result<(), Failure> {

@@ -3,6 +3,7 @@
 use super::{Answer, AnswerKind};
 use quorate_command::{
     exit::Exit,
+    failure::Failure,
     output::{Report, count},
 };
 use serde::Serialize;
@@ -57,6 +58,14 @@ impl Summary {
         } else {
             Exit::Success
         }
+    }
+
+    /// Adds the counts to a failure to print the outcomes. As for [`Answer::unprinted`], the exit code is not 1 if a
+    /// command was applied.
+    pub(crate) fn unprinted(&self, failure: Failure) -> Failure {
+        let exit = if self.replies > 0 { Exit::Unknown } else { self.exit().or_failed() };
+        let message = format!("failed to print the results of {}", self.human());
+        Failure::new(failure.reason, message).cause(failure.message).exit(exit)
     }
 }
 

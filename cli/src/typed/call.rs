@@ -128,7 +128,9 @@ pub(crate) async fn run(arguments: &CallArguments, output: Output) -> Result<Exi
         }
         (_, None) => Answer::from_command(submit::submit_once(&client, &group, request).await?),
     };
-    print(&answer, output)?;
+    print(&answer, output).map_err(|failure| {
+        if method.kind == MethodKind::Query { failure } else { answer.unprinted(failure) }
+    })?;
     Ok(answer.exit())
 }
 

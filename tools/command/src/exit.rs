@@ -13,7 +13,7 @@ pub enum Exit {
     Usage,
     /// The plugin rejected a command or query. The state is unchanged.
     Rejected,
-    /// The outcome is unknown: the command may or may not have been applied.
+    /// The command may or may not have been applied, or it was applied and its reply could not be printed.
     Unknown,
     /// The plugin trapped; the state is as if the command had never run.
     Trapped,

@@ -24,7 +24,7 @@ async fn reporter(address: String, config: ClientConfig, text: &str, interrupted
     let source = lines::open(file.path()).expect("the file exists");
     let output = Output::new(OutputFormat::Json);
     let lines = LineSubmitter::new(&client, "acme/there", source, false, output);
-    lines.run(interrupted).await.expect("the outcomes are printed")
+    lines.run(interrupted).await
 }
 
 #[tokio::test]

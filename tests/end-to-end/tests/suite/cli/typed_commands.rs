@@ -1,9 +1,9 @@
 //! Tests of `quorate call`, `quorate client generate` and the check for breaking changes, with the Rust probe
 //! plugin.
 
-use quorate_end_to_end::{Cluster, Output, Settings, Walkthrough, component, plain_http, quorate_in};
+use quorate_end_to_end::{Cluster, Output, Settings, Walkthrough, binary, component, plain_http, quorate_in};
 use serde_json::{Value, json};
-use std::{fs, os::unix::fs::MetadataExt};
+use std::{fs, os::unix::fs::MetadataExt, process::Command};
 
 fn run_with_input(cluster: &Cluster, line: &str, input: &str) -> Output {
     let mut arguments: Vec<_> = line.split(' ').collect();
@@ -36,6 +36,38 @@ async fn start() -> Cluster {
         run(&cluster, &format!("group create demo/{name} --plugin demo/{name}@1"));
     }
     cluster
+}
+
+/// Exit code 1 promises that the command was not applied, so a script may repeat it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn exit_code_tells_the_outcome_of_a_command_whose_output_cannot_be_written() {
+    let cluster = start().await;
+    let add = r#"{"method":"add","args":{"name":"n","amount":1}}"#;
+    fs::write(cluster.directory().join("lines"), format!("{add}\n").repeat(500)).expect("written");
+    let total = || run(&cluster, "call demo/tally add name=n amount=0").stdout.trim().parse::<u64>().unwrap();
+    let fail = |line: &str, code: i32, text: &str| {
+        let output = Command::new(binary())
+            .args(line.split(' ').chain(["--timeout=2min"]))
+            .current_dir(cluster.directory())
+            .env("QUORATE_SERVER", cluster.addresses().join(","))
+            .stdout(fs::File::options().write(true).open("/dev/full").expect("/dev/full exists on Linux"))
+            .output()
+            .expect("the binary can be started");
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(output.status.code() == Some(code) && stderr.contains(text), "{line}: {output:?}");
+        assert!(stderr.contains("FILE_FAILED"), "{line}: {stderr}");
+        stderr
+    };
+    fail("call demo/tally add name=n amount=1", 4, "the command was applied");
+    fail(&format!("submit demo/tally {add} --raw"), 4, "the command was applied");
+    fail("call demo/tally add name=n amount=-9", 3, "rejected");
+    fail("call demo/tally crash", 5, "trapped");
+    fail("call demo/tally whoami", 1, "standard output");
+    fail("submit demo/tally --lines lines", 4, "500 replies");
+    assert_eq!(total(), 502);
+    let stopped = fail("submit demo/tally --lines lines --replies --in-flight 8", 4, "resume from line");
+    let applied = total() - 502;
+    assert!(applied < 500 && stopped.contains(&format!("resume from line {}\n", applied + 1)), "{stopped}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
