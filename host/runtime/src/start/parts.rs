@@ -352,6 +352,7 @@ impl SharedHandles {
                 cluster: cluster.clone(),
                 catalog: catalog.clone(),
                 router: router.clone(),
+                requests: requests.clone(),
                 plugin_bytes: plugin_exchange.clone(),
                 plugins: plugins.clone(),
                 checkpoints: config.checkpoint_policy(),

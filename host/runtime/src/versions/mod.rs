@@ -15,7 +15,7 @@ use crate::{
     catalog::Catalog,
     cluster::Cluster,
     plugins::{PluginCache, PluginExchange},
-    requests::Router,
+    requests::{Requests, Router},
     view::GroupView,
 };
 use quorate_catalog::Change;
@@ -30,6 +30,7 @@ pub struct Versions {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) router: Arc<Router>,
+    pub(crate) requests: Arc<Requests>,
     pub(crate) plugin_bytes: Arc<PluginExchange>,
     pub(crate) plugins: Arc<PluginCache>,
     pub(crate) checkpoints: CheckpointPolicy,

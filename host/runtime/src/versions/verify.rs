@@ -7,7 +7,10 @@ use super::{
 };
 use crate::{Deadline, RequestError};
 use bytes::Bytes;
-use quorate_replica::shadow::{ShadowFailure, ShadowLimits, ShadowReport, ShadowRun};
+use quorate_replica::{
+    ports::{ActivationRecord, SnapshotInfo},
+    shadow::{ShadowFailure, ShadowLimits, ShadowReport, ShadowRun},
+};
 use quorate_transport::spawn_blocking_on;
 use quorate_types::{GroupName, PluginReference};
 use std::{
@@ -40,7 +43,8 @@ pub struct Verification {
 
 impl Versions {
     /// Verifies a plugin version by replaying the log in a copy of the group. The group itself is unchanged.
-    /// Must be called on the group's leader.
+    /// Must be called on the group's leader. A replay runs one version with one set of settings, so the leader first
+    /// takes a snapshot if either has changed since its latest one.
     ///
     /// Both versions of a store machine also answer the query `probe`, which only the caller interprets.
     ///
@@ -56,6 +60,9 @@ impl Versions {
         let candidate = Arc::new(self.load_candidate(name, reference, deadline).await?);
         let slot = self.reserve_slot(&candidate, Duration::ZERO).await?;
         let turn = self.take_turn(&candidate, slot, deadline).await?;
+        if needs_snapshot(&candidate) {
+            self.requests.snapshot(candidate.group.id, deadline).await?;
+        }
         let run = self.prepare_shadow_run(&candidate).map_err(|detail| candidate.unverified(&detail))?;
         let replay_deadline =
             deadline.at_most((deadline.remaining() / SHADOW_DEADLINE_DIVISOR).min(SHADOW_RUN_MAX));
@@ -80,7 +87,13 @@ impl Versions {
         let replica = &candidate.replica;
         let shared = &replica.shared;
         let base = shared.snapshots.latest();
-        let bytes = base.as_ref().map_or_else(|| shared.progress().size.total_bytes(), |base| base.bytes);
+        let (last_index, activation) = {
+            let progress = shared.progress();
+            (progress.applied.index, progress.applied.activation.clone())
+        };
+        let changed_at = effective_after(activation.as_deref(), base.as_ref());
+        let usable = base.as_ref().filter(|_| changed_at.is_none());
+        let bytes = usable.map_or_else(|| shared.progress().size.total_bytes(), |base| base.bytes);
         if bytes > SHADOW_SNAPSHOT_BYTES_MAX {
             return Err(format!(
                 "the group's state is {bytes} bytes with its events and idempotency keys, but at most \
@@ -90,22 +103,27 @@ impl Versions {
         if base.is_none() && shared.progress().durable_index > 0 {
             return Err("the group's leader keeps no local snapshot to replay from".to_owned());
         }
-        let (last_index, activation) = {
-            let progress = shared.progress();
-            (progress.applied.index, progress.applied.activation.clone())
-        };
-        let base_index = base.as_ref().map_or(0, |base| base.header.point.index);
-        // A duplicate leaves no record, and the latest record is either a failure or part of the base.
-        let ineffective_from = activation.as_ref().map(|activation| activation.index);
-        let later_activation = activation.filter(|activation| activation.index > base_index);
-        if let Some(activation) = later_activation.as_ref().filter(|activation| activation.failure.is_none())
-        {
-            return Err(format!(
-                "log entry {}, after the group's latest snapshot, changed its plugin version or settings",
-                activation.index
-            ));
+        if let Some(index) = changed_at {
+            return Err(format!("log entry {index} has just changed the group's plugin version or settings"));
         }
+        // A duplicate leaves no record, and the latest record is either a failure or part of the base.
+        let ineffective_from = activation.map(|activation| activation.index);
         let (start, (candidate_digest, candidate)) = (self.copy_start(candidate), candidate.next.clone());
         Ok(ShadowRun { start, base, candidate, candidate_digest, last_index, ineffective_from })
     }
+}
+
+/// Returns the index of `activation` if it took effect after the snapshot `base`.
+fn effective_after(activation: Option<&ActivationRecord>, base: Option<&SnapshotInfo>) -> Option<u64> {
+    let index = activation.filter(|activation| activation.failure.is_none())?.index;
+    (index > base.map_or(0, |base| base.header.point.index)).then_some(index)
+}
+
+/// Whether a replay needs a new snapshot, and the state is small enough for one to be of use.
+fn needs_snapshot(candidate: &Candidate) -> bool {
+    let shared = &candidate.replica.shared;
+    let base = shared.snapshots.latest();
+    let progress = shared.progress();
+    effective_after(progress.applied.activation.as_deref(), base.as_ref()).is_some()
+        && progress.size.total_bytes() <= SHADOW_SNAPSHOT_BYTES_MAX
 }
