@@ -21,7 +21,7 @@ pub(super) fn group_problem(
             outbox::describe(name, &state, obstacle)
         }
         HealthIssue::CallsFailing { calls, age_ms } => failing_calls(name, calls, age_ms),
-        HealthIssue::Throttled(cause) => cause.describe(name),
+        HealthIssue::Throttled(cause) => cause.describe(name, quotas.is_some()),
         HealthIssue::IndexViolated(count) => violations(name, count),
         _ => {
             let (state, remedy) =

@@ -151,6 +151,17 @@ fn remedy_for_a_limit_respects_the_cap_of_its_tenant() {
 }
 
 #[test]
+fn remedy_for_throttling_creates_a_missing_tenant_first() {
+    let (name, kind, level) = ("a/b".parse().unwrap(), MachineKind::Store, Level::SUPPORTED_MAX);
+    let issue = HealthIssue::Throttled(ThrottleCause::Neighbours);
+    let remedy =
+        |quotas| Condition::Group { name: &name, kind, level, quotas, issue }.problem().unwrap().remedy;
+    let (quotas, raise) = (Quotas::default(), "`quorate tenant quota a --update --weight NUMBER`.");
+    assert!(remedy(Some(&quotas)).ends_with(&format!("share with {raise}")));
+    assert!(remedy(None).ends_with(&format!("share with `quorate tenant create a` and then {raise}")));
+}
+
+#[test]
 fn memory_is_near_its_limit_before_any_checkpoint() {
     let limits = GroupLimits::default();
     let size = StoredSize { memory_bytes: limits.memory_bytes_max, ..StoredSize::default() };

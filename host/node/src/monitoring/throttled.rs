@@ -36,8 +36,8 @@ impl ThrottleCause {
         Self::ALL.into_iter().find(|cause| cause.name() == name)
     }
 
-    /// Returns the group's state, and the remedy.
-    pub(super) fn describe(self, group: &GroupName) -> (String, String) {
+    /// Returns the group's state, and the remedy. A name's prefix is throttled even if no such tenant was created.
+    pub(super) fn describe(self, group: &GroupName, has_tenant: bool) -> (String, String) {
         let (tenant, quota) = (group.tenant(), self.name());
         let (cause, option) = match self {
             Self::Neighbours => {
@@ -45,9 +45,11 @@ impl ThrottleCause {
             }
             _ => (format!("has used up its {quota} quota"), quota.replace('_', "-")),
         };
+        let create =
+            if has_tenant { String::new() } else { format!("`quorate tenant create {tenant}` and then ") };
         let remedy = format!(
             "Reduce the load, which may come from timers or messages, or raise the tenant's share with \
-             `quorate tenant quota {tenant} --update --{option} NUMBER`."
+             {create}`quorate tenant quota {tenant} --update --{option} NUMBER`."
         );
         (format!("is throttled, because tenant {tenant} {cause}"), remedy)
     }
