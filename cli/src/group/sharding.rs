@@ -29,8 +29,8 @@ impl ShardingArguments {
             None if self.ordered => Partitioning::Ordered,
             None if policy == ShardingPolicy::default() => return Ok(None),
             None => {
-                let failure = Failure::usage("split and merge options need a sharded group");
-                return Err(failure.remedy("add --ordered or --hashed RANGES"));
+                return Err(Failure::usage("split and merge options need a sharded group")
+                    .remedy("add --ordered or --hashed RANGES"));
             }
         };
         Ok(Some(ShardingOptions {

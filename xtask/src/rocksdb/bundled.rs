@@ -25,7 +25,8 @@ const UNIT_COUNT: u64 = 4;
 /// The features of `librocksdb-sys` that [`FLAGS`] corresponds to.
 const FEATURES: [&str; 4] = ["bindgen-runtime", "lz4", "lz4-sys", "static"];
 
-/// The compiler flags that the build script of `librocksdb-sys` uses on Linux, with warnings disabled.
+/// The compiler flags that the build script of `librocksdb-sys` uses on Linux, without warnings and without
+/// speculative devirtualization.
 const FLAGS: [&str; 20] = [
     "-std=c++20",
     "-O2",

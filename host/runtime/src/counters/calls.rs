@@ -110,10 +110,9 @@ pub(crate) fn families(calls: &[CallCounters; CallKind::ALL.len()]) -> Vec<Famil
     let [commands, timers, queries, callbacks] = calls;
     let by_kind = || CallKind::ALL.into_iter().zip(calls);
     let traps = by_kind().flat_map(|(kind, calls)| {
-        let labels = move |cause: &TrapKind| {
-            vec![("call", kind.name().to_owned()), ("cause", cause.name().to_owned())]
-        };
-        TrapKind::ALL.iter().map(labels).zip(calls.traps.iter().map(Counter::get))
+        let labels =
+            move |cause: TrapKind| vec![("call", kind.name().to_owned()), ("cause", cause.name().to_owned())];
+        TrapKind::ALL.into_iter().map(labels).zip(calls.traps.iter().map(Counter::get))
     });
     let has_fuel = |(kind, _): &(CallKind, &CallCounters)| *kind != CallKind::Callback;
     let fuel = by_kind().filter(has_fuel).map(|(kind, calls)| (label("call", kind.name()), calls.fuel.get()));
