@@ -199,7 +199,7 @@ impl VerificationReport {
         if self.commands == 0 {
             text.push_str(
                 "\nwarning: no outcomes were compared, and only the state migration was tested; verify \
-                 again when the log has commands after the latest snapshot",
+                 again when the log has commands after the latest snapshot, which may have been taken just now",
             );
         }
         if self.differences.is_empty() {

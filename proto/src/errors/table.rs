@@ -275,8 +275,8 @@ errors! {
         code: INVALID_ARGUMENT,
         cause: "a retry must contain exactly the bytes of the first attempt, and have the same caller if the \
             plugin imports `caller`",
-        remedy: "to retry, repeat the first attempt exactly; use a new key only for a new command, because it is \
-            applied again",
+        remedy: "to retry, repeat the first attempt exactly; a new key would apply the command again, so use one \
+            only for a new command",
     }
     /// A node refused the state that a restore or fork uploaded. No existing group was changed.
     IMPORT_INVALID {
@@ -885,8 +885,7 @@ errors! {
         code: FAILED_PRECONDITION,
         cause: "verifications run one at a time, and replay the commands since the latest snapshot on an \
             in-memory copy of the group",
-        remedy: "try again in a moment, or upgrade without --verify; if the leader keeps no local snapshot, a \
-            cluster operator must run `quorate group snapshot GROUP` first",
+        remedy: "try again in a moment, or upgrade without --verify",
     }
     /// The uploaded data does not match the upload's header.
     UPLOAD_BROKEN {

@@ -7,10 +7,7 @@ use super::{
 };
 use crate::{Deadline, RequestError};
 use bytes::Bytes;
-use quorate_replica::{
-    ports::{ActivationRecord, SnapshotInfo},
-    shadow::{ShadowFailure, ShadowLimits, ShadowReport, ShadowRun},
-};
+use quorate_replica::shadow::{ShadowFailure, ShadowLimits, ShadowReport, ShadowRun};
 use quorate_transport::spawn_blocking_on;
 use quorate_types::{GroupName, PluginReference};
 use std::{
@@ -43,8 +40,7 @@ pub struct Verification {
 
 impl Versions {
     /// Verifies a plugin version by replaying the log in a copy of the group. The group itself is unchanged.
-    /// Must be called on the group's leader. A replay runs one version with one set of settings, so the leader first
-    /// takes a snapshot if either has changed since its latest one.
+    /// Must be called on the group's leader, which first takes a snapshot if it has none to replay from.
     ///
     /// Both versions of a store machine also answer the query `probe`, which only the caller interprets.
     ///
@@ -58,12 +54,30 @@ impl Versions {
         deadline: Deadline,
     ) -> Result<Verification, RequestError> {
         let candidate = Arc::new(self.load_candidate(name, reference, deadline).await?);
-        let slot = self.reserve_slot(&candidate, Duration::ZERO).await?;
-        let turn = self.take_turn(&candidate, slot, deadline).await?;
-        if needs_snapshot(&candidate) {
-            self.requests.snapshot(candidate.group.id, deadline).await?;
+        if let Some(verification) = self.replay(&candidate, probe.clone(), deadline).await? {
+            return Ok(verification);
         }
-        let run = self.prepare_shadow_run(&candidate).map_err(|detail| candidate.unverified(&detail))?;
+        // The slot limits a tenant to one such snapshot at a time. Other tenants keep their turns meanwhile.
+        let slot = self.reserve_slot(&candidate, Duration::ZERO).await?;
+        check_size(&candidate, candidate.replica.shared.progress().size.total_bytes())?;
+        self.requests.snapshot(candidate.group.id, deadline).await?;
+        drop(slot);
+        let verification = self.replay(&candidate, probe, deadline).await?;
+        verification
+            .ok_or_else(|| candidate.unverified(&"the group changed while a snapshot of it was taken"))
+    }
+
+    /// Replays the log after the latest snapshot. Returns `None` if that needs a new snapshot: the leader keeps none,
+    /// or the version or the settings have changed since, and a replay can run only one of each.
+    async fn replay(
+        &self,
+        candidate: &Arc<Candidate>,
+        probe: Bytes,
+        deadline: Deadline,
+    ) -> Result<Option<Verification>, RequestError> {
+        let slot = self.reserve_slot(candidate, Duration::ZERO).await?;
+        let turn = self.take_turn(candidate, slot, deadline).await?;
+        let Some(run) = self.prepare_shadow_run(candidate)? else { return Ok(None) };
         let replay_deadline =
             deadline.at_most((deadline.remaining() / SHADOW_DEADLINE_DIVISOR).min(SHADOW_RUN_MAX));
         let probed = candidate.clone();
@@ -76,54 +90,43 @@ impl Versions {
             Ok(Verification { report, probe_replies })
         });
         match task.await {
-            Ok(verified) => verified.map_err(|failure| candidate.unverified(&failure)),
+            Ok(Ok(verification)) => Ok(Some(verification)),
+            // The replica remembers only the latest change, and a failed one can hide this earlier one.
+            Ok(Err(ShadowFailure::Activated { .. })) => Ok(None),
+            Ok(Err(failure)) => Err(candidate.unverified(&failure)),
             Err(error) => Err(candidate.unverified(&format!("the verification task failed: {error}"))),
         }
     }
 
-    /// Prepares a replay up to the replica's applied index, or returns the reason why no meaningful replay is
-    /// possible.
-    fn prepare_shadow_run(&self, candidate: &Candidate) -> Result<ShadowRun, String> {
-        let replica = &candidate.replica;
-        let shared = &replica.shared;
+    /// Prepares a replay up to the replica's applied index, unless it is known to need a new snapshot.
+    fn prepare_shadow_run(&self, candidate: &Candidate) -> Result<Option<ShadowRun>, RequestError> {
+        let shared = &candidate.replica.shared;
         let base = shared.snapshots.latest();
-        let (last_index, activation) = {
+        let (last_index, activation, durable_index, state_bytes) = {
             let progress = shared.progress();
-            (progress.applied.index, progress.applied.activation.clone())
+            let applied = &progress.applied;
+            (applied.index, applied.activation.clone(), progress.durable_index, progress.size.total_bytes())
         };
-        let changed_at = effective_after(activation.as_deref(), base.as_ref());
-        let usable = base.as_ref().filter(|_| changed_at.is_none());
-        let bytes = usable.map_or_else(|| shared.progress().size.total_bytes(), |base| base.bytes);
-        if bytes > SHADOW_SNAPSHOT_BYTES_MAX {
-            return Err(format!(
-                "the group's state is {bytes} bytes with its events and idempotency keys, but at most \
-                {SHADOW_SNAPSHOT_BYTES_MAX} can be copied into memory"
-            ));
+        let base_index = base.as_ref().map_or(0, |base| base.header.point.index);
+        let has_changed =
+            activation.as_ref().is_some_and(|last| last.index > base_index && last.failure.is_none());
+        if has_changed || (base.is_none() && durable_index > 0) {
+            return Ok(None);
         }
-        if base.is_none() && shared.progress().durable_index > 0 {
-            return Err("the group's leader keeps no local snapshot to replay from".to_owned());
-        }
-        if let Some(index) = changed_at {
-            return Err(format!("log entry {index} has just changed the group's plugin version or settings"));
-        }
+        check_size(candidate, base.as_ref().map_or(state_bytes, |base| base.bytes))?;
         // A duplicate leaves no record, and the latest record is either a failure or part of the base.
         let ineffective_from = activation.map(|activation| activation.index);
         let (start, (candidate_digest, candidate)) = (self.copy_start(candidate), candidate.next.clone());
-        Ok(ShadowRun { start, base, candidate, candidate_digest, last_index, ineffective_from })
+        Ok(Some(ShadowRun { start, base, candidate, candidate_digest, last_index, ineffective_from }))
     }
 }
 
-/// Returns the index of `activation` if it took effect after the snapshot `base`.
-fn effective_after(activation: Option<&ActivationRecord>, base: Option<&SnapshotInfo>) -> Option<u64> {
-    let index = activation.filter(|activation| activation.failure.is_none())?.index;
-    (index > base.map_or(0, |base| base.header.point.index)).then_some(index)
-}
-
-/// Whether a replay needs a new snapshot, and the state is small enough for one to be of use.
-fn needs_snapshot(candidate: &Candidate) -> bool {
-    let shared = &candidate.replica.shared;
-    let base = shared.snapshots.latest();
-    let progress = shared.progress();
-    effective_after(progress.applied.activation.as_deref(), base.as_ref()).is_some()
-        && progress.size.total_bytes() <= SHADOW_SNAPSHOT_BYTES_MAX
+fn check_size(candidate: &Candidate, bytes: u64) -> Result<(), RequestError> {
+    if bytes <= SHADOW_SNAPSHOT_BYTES_MAX {
+        return Ok(());
+    }
+    Err(candidate.unverified(&format!(
+        "the group's state is {bytes} bytes with its events and idempotency keys, but at most \
+        {SHADOW_SNAPSHOT_BYTES_MAX} can be copied into memory"
+    )))
 }

@@ -111,4 +111,14 @@ async fn upgrade_verification_detects_migration_that_traps(cluster: &Cluster) {
     assert!(failed.stderr.contains("UPGRADE_DIFFERS") && failed.stderr.contains("trapped"), "{failed:?}");
     let history = cluster.quorate(&["group", "history", "test/group", "--output", "json"]).json();
     assert_eq!(history["upgrades"].as_array().map(Vec::len), Some(0), "no upgrade was requested: {history}");
+
+    // A failed upgrade must not hide an earlier change, which the replay cannot cross.
+    let set =
+        cluster.quorate(&["group", "set", "test/group", "--limit", "sessions_max=77", "--timeout=2min"]);
+    assert_eq!(set.code, 0, "{set:?}");
+    let failed = upgrade(cluster, &[]);
+    assert!(failed.stderr.contains("UPGRADE_FAILED"), "{failed:?}");
+    let current =
+        cluster.quorate(&["group", "upgrade", "test/group", "test/kv@1", "--verify-only", "--timeout=2min"]);
+    assert!(current.code == 0 && current.stdout.contains("no outcomes were compared"), "{current:?}");
 }

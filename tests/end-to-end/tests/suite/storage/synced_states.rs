@@ -197,11 +197,8 @@ async fn backup_and_on_demand_snapshot_and_upgrade_verification_work_without_per
             "--output=json",
         ])
     };
-    let refused = verify();
-    assert!(
-        refused.stderr.contains(reason::UPGRADE_UNVERIFIED) && refused.stderr.contains("group snapshot"),
-        "{refused:?}"
-    );
+    let without_snapshot = verify();
+    assert_eq!(without_snapshot.code, 0, "the leader takes one: {without_snapshot:?}");
     // Only the leader takes the snapshot, and the leadership may move.
     let (taken, report) = wait::until("the upgrade is verified", async || {
         let taken = run(&cluster, "group snapshot test/pairs");
