@@ -54,7 +54,7 @@ Exit codes:
   1  failure
   2  invalid command line or configuration file
   3  the plugin rejected a command or a query
-  4  unknown outcome: the command may or may not have been applied
+  4  unknown outcome: the command may or may not have been applied, or its reply could not be printed
   5  the plugin trapped: it crashed or exceeded a limit
 With submit --lines, the most severe code is returned, in this order: 4, 1, 5, 3, 0.
 

@@ -84,8 +84,12 @@ pub(crate) async fn run(
     reporter.bar.finish_and_clear();
     reporter.summary.set_elapsed(started.elapsed());
     if let Some(failure) = reporter.unprinted.or(output.print(&reporter.summary).err()) {
-        let cure = reporter.stopped_by.and_then(|stopped_by| stopped_by.cure);
-        return Err(Failure { cure, ..reporter.summary.unprinted(failure) });
+        let mut failure = reporter.summary.unprinted(failure);
+        if let Some(stopped_by) = reporter.stopped_by {
+            failure.message = format!("{}; {}", failure.message, stopped_by.message);
+            failure.cure = stopped_by.cure;
+        }
+        return Err(failure);
     }
     match reporter.stopped_by {
         // Take the exit status from the summary, because a command may have had a more severe outcome than

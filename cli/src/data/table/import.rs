@@ -156,10 +156,9 @@ pub(super) async fn run(arguments: ImportArguments, output: Output) -> Result<()
     };
     bar.finish_and_clear();
     let (bad, has_rows) = (batches.tally.bad, batches.tally != Tally::default());
-    if result.is_ok() || has_rows {
-        output.print(&Imported { group, table, dry_run: *dry_run, tally: batches.tally })?;
-    }
-    result?;
+    let report = Imported { group, table, dry_run: *dry_run, tally: batches.tally };
+    let printed = if result.is_ok() || has_rows { output.print(&report) } else { Ok(()) };
+    result.and(printed)?;
     if !has_rows {
         note(&format!("warning: {} has no rows", lines::input_name(file)));
     }

@@ -65,7 +65,7 @@ async fn exit_code_tells_the_outcome_of_a_command_whose_output_cannot_be_written
     fail("call demo/tally whoami", 1, "standard output");
     fail("submit demo/tally --lines lines", 4, "500 replies");
     assert_eq!(total(), 502);
-    let stopped = fail("submit demo/tally --lines lines --replies --in-flight 8", 4, "resume from line");
+    let stopped = fail("submit demo/tally --lines lines --replies", 4, "resume from line");
     let applied = total() - 502;
     assert!(applied < 500 && stopped.contains(&format!("resume from line {}\n", applied + 1)), "{stopped}");
 }
