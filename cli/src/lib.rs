@@ -27,7 +27,7 @@ use quorate_command::{
 use quorate_proto::reason;
 use quorate_server::{
     logging::{self, LogMode},
-    malloc, masking, restart,
+    masking,
 };
 use std::{env, process::ExitCode, time::Duration};
 
@@ -71,10 +71,10 @@ pub fn main(nacos: NacosCommand) -> ExitCode {
         output::note(&format!("warning: {warning}"));
     }
     if matches!(arguments.command, Command::Serve(_) | Command::Dev(_) | Command::Replay(_)) {
-        malloc::configure();
+        quorate_os::configure_malloc();
     }
     if matches!(arguments.command, Command::Serve(_) | Command::Dev(_)) {
-        restart::restore_process_name();
+        quorate_os::restore_process_name("quorate");
         let log_mode = match &arguments.command {
             Command::Dev(dev) if dev.plugin.directory.is_some() => LogMode::PluginDevelopment,
             _ => LogMode::Node,

@@ -50,7 +50,7 @@ impl Scratch {
     fn on_disk(parents: &[&Path]) -> Result<Self, BackupError> {
         let mut problems = Vec::new();
         for parent in parents {
-            if is_in_memory(parent) {
+            if quorate_os::is_in_memory(parent) {
                 problems.push(format!("{} is backed by memory", parent.display()));
                 continue;
             }
@@ -91,19 +91,6 @@ fn remove_abandoned(parent: &Path, user: u32) {
             tracing::warn!(path = %path.display(), %error, "failed to remove an abandoned scratch directory");
         }
     }
-}
-
-#[cfg(target_os = "linux")]
-fn is_in_memory(path: &Path) -> bool {
-    const TMPFS_MAGIC: i128 = 0x0102_1994;
-    const RAMFS_MAGIC: i128 = 0x8584_58f6;
-    rustix::fs::statfs(path)
-        .is_ok_and(|system| matches!(i128::from(system.f_type), TMPFS_MAGIC | RAMFS_MAGIC))
-}
-
-#[cfg(not(target_os = "linux"))]
-fn is_in_memory(_path: &Path) -> bool {
-    false
 }
 
 #[cfg(test)]

@@ -12,10 +12,11 @@ use crate::{
     map_limit,
     memory::MemoryByTenant,
     plugin::{CodeOrigin, Exports, PluginInner},
-    rewind::{Accessors, PageMap, Rewinder},
+    rewind::{Accessors, Rewinder},
     slots::SlotsByKind,
     text::sanitize,
 };
+use quorate_os::PageMap;
 use quorate_types::{CodeId, ExecutionVersion, MachineKind, PluginDigest};
 use std::{
     fmt,
@@ -310,7 +311,7 @@ impl Engine {
 
 fn page_map(config: &EngineConfig) -> Option<Arc<PageMap>> {
     let opened = config.rewind_instances.then(|| PageMap::open(config.use_page_scan))?;
-    let log = |error: &io::Error| tracing::info!(%error, "cannot use /proc/self/pagemap, so plugin instances are not rewound");
+    let log = |error: &io::Error| tracing::info!(%error, "cannot use the system's page map, so plugin instances are not rewound");
     opened.inspect_err(log).ok().map(Arc::new)
 }
 

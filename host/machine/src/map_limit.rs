@@ -1,19 +1,15 @@
 //! Checks that the system's limit on memory maps is high enough for the configured number of instances.
 
 use crate::EngineError;
-use std::fs;
 
 /// The memory maps of one live instance: its linear memory, its initial image and their guard regions.
 pub(crate) const MAPS_PER_INSTANCE: u64 = 4;
 /// The memory maps reserved for the rest of the process: code, threads, databases and the allocator.
 const OTHER_MAPS: u64 = 8_192;
-const LIMIT_FILE: &str = "/proc/sys/vm/max_map_count";
 
 /// Fails if `instances_max` instances would exceed `vm.max_map_count`.
 pub(crate) fn check(instances_max: u32) -> Result<(), EngineError> {
-    // Only Linux has this limit.
-    let limit = fs::read_to_string(LIMIT_FILE).ok().and_then(|text| text.trim().parse().ok());
-    limit.map_or(Ok(()), |limit| check_against(instances_max, limit))
+    quorate_os::memory_maps_max().map_or(Ok(()), |limit| check_against(instances_max, limit))
 }
 
 fn check_against(instances_max: u32, limit: u64) -> Result<(), EngineError> {

@@ -4,14 +4,6 @@ use libc::{CLOCK_MONOTONIC, clockid_t};
 use quorate_consensus::Now;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// A monotonic clock that keeps running while the machine is suspended. `Instant` does not, so a resumed
-/// leader would consider its lease valid long after another leader was elected.
-#[cfg(target_os = "linux")]
-const CLOCK: clockid_t = libc::CLOCK_BOOTTIME;
-/// On other systems, `CLOCK_MONOTONIC` already includes suspended time.
-#[cfg(not(target_os = "linux"))]
-const CLOCK: clockid_t = CLOCK_MONOTONIC;
-
 /// Returns the monotonic time since boot, and the wall clock time.
 pub(super) fn now() -> Now {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -20,7 +12,7 @@ pub(super) fn now() -> Now {
 
 /// Returns the time since boot, including suspensions.
 pub(super) fn monotonic() -> Duration {
-    read(CLOCK)
+    read(quorate_os::BOOT_CLOCK)
 }
 
 /// Returns how long the machine has been suspended since boot. Timers do not count this time.
@@ -40,18 +32,8 @@ pub(super) struct ThreadClock(clockid_t);
 
 impl ThreadClock {
     /// Returns the calling thread's CPU clock, or `None` if the system has none.
-    #[cfg(target_os = "linux")]
-    #[allow(unsafe_code)]
     pub(super) fn current() -> Option<Self> {
-        let mut clock = 0;
-        // SAFETY: the thread is alive because it is the caller, and `clock` outlives the call that writes it.
-        let status = unsafe { libc::pthread_getcpuclockid(libc::pthread_self(), &raw mut clock) };
-        (status == 0).then_some(Self(clock))
-    }
-
-    #[cfg(not(target_os = "linux"))]
-    pub(super) fn current() -> Option<Self> {
-        None
+        quorate_os::thread_cpu_clock().map(Self)
     }
 
     pub(super) fn read(self) -> Duration {

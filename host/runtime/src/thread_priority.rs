@@ -4,6 +4,15 @@ use rayon::ThreadPoolBuilder;
 use rustix::process::{Pid, getpriority_process, setpriority_process};
 use std::{cell::Cell, thread::available_parallelism};
 
+/// A short time slice, in nanoseconds. The minimum that Linux accepts is 0.1 ms.
+const SHORT_SLICE_NS: u64 = 500_000;
+/// Selects the system's default time slice, typically a few milliseconds.
+const DEFAULT_SLICE_NS: u64 = 0;
+/// Longer than any other thread's slice, so that even the kernel's disk I/O threads preempt this thread
+/// as soon as they wake. With only a low priority, a thread can keep its core until the next tick, up to
+/// 4 ms.
+const LONG_SLICE_NS: u64 = 20_000_000;
+
 /// A thread's CPU share under contention. An idle core is always available, whatever the priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Priority {
@@ -39,15 +48,15 @@ pub(crate) fn lower_priority(thread: Option<Pid>, priority: Priority) {
     if let Ok(niceness) = getpriority_process(thread) {
         let _ = setpriority_process(thread, niceness.saturating_add(priority.niceness()));
     }
-    time_slice::set(
+    quorate_os::set_time_slice(
         thread,
-        if priority == Priority::Lowest { time_slice::LONG_NS } else { time_slice::DEFAULT_NS },
+        if priority == Priority::Lowest { LONG_SLICE_NS } else { DEFAULT_SLICE_NS },
     );
 }
 
 /// Lowers the calling thread's priority. Does nothing on systems without per-thread priorities.
 pub(crate) fn lower_own_priority(priority: Priority) {
-    if cfg!(target_os = "linux") {
+    if quorate_os::HAS_THREAD_PRIORITIES {
         lower_priority(None, priority);
     }
 }
@@ -80,7 +89,7 @@ pub(crate) fn use_short_slices() {
 /// `uses_short_slices` stays false, so the thread never runs another thread's work inline, which could leave
 /// other threads waiting for locks that a low-priority thread holds.
 pub(crate) fn use_short_slices_until_lowered() {
-    time_slice::set(None, time_slice::SHORT_NS);
+    quorate_os::set_time_slice(None, SHORT_SLICE_NS);
 }
 
 /// Configures a tokio runtime with one worker thread per two cores (at least two, if there are two cores),
@@ -95,56 +104,6 @@ pub fn configure_tokio_workers(runtime: &mut tokio::runtime::Builder) {
             use_short_slices();
         }
     });
-}
-
-#[cfg(target_os = "linux")]
-mod time_slice {
-    use rustix::process::{Pid, getpriority_process};
-
-    /// A short time slice, in nanoseconds. The minimum that Linux accepts is 0.1 ms.
-    pub(super) const SHORT_NS: u64 = 500_000;
-    /// Selects the system's default time slice, typically a few milliseconds.
-    pub(super) const DEFAULT_NS: u64 = 0;
-    /// Longer than any other thread's slice, so that even the kernel's disk I/O threads preempt this thread
-    /// as soon as they wake. With only a low priority, a thread can keep its core until the next tick, up to
-    /// 4 ms.
-    pub(super) const LONG_NS: u64 = 20_000_000;
-
-    /// Sets a thread's time slice. Failures are ignored.
-    #[allow(unsafe_code)]
-    pub(super) fn set(thread: Option<Pid>, nanoseconds: u64) {
-        let Ok(niceness) = getpriority_process(thread) else { return };
-        let thread = Pid::as_raw(thread);
-        // SAFETY: the call takes and returns plain integers.
-        let policy = unsafe { libc::sched_getscheduler(thread) };
-        if policy & !libc::SCHED_RESET_ON_FORK != libc::SCHED_OTHER {
-            // Respect a scheduling policy that was set explicitly for this process.
-            return;
-        }
-        let attributes = libc::sched_attr {
-            size: u32::try_from(size_of::<libc::sched_attr>()).unwrap_or_default(),
-            sched_policy: libc::SCHED_OTHER.unsigned_abs(),
-            sched_flags: libc::SCHED_FLAG_RESET_ON_FORK.unsigned_abs().into(),
-            sched_nice: niceness,
-            sched_priority: 0,
-            sched_runtime: nanoseconds,
-            sched_deadline: 0,
-            sched_period: 0,
-        };
-        // SAFETY: the kernel reads `size` bytes through the pointer, and `attributes` outlives the call.
-        let _ = unsafe { libc::syscall(libc::SYS_sched_setattr, thread, &raw const attributes, 0) };
-    }
-}
-
-#[cfg(not(target_os = "linux"))]
-mod time_slice {
-    use rustix::process::Pid;
-
-    pub(super) const SHORT_NS: u64 = 0;
-    pub(super) const DEFAULT_NS: u64 = 0;
-    pub(super) const LONG_NS: u64 = 0;
-
-    pub(super) fn set(_: Option<Pid>, _: u64) {}
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -199,7 +158,7 @@ mod tests {
         .expect("no panic");
         assert_eq!(
             [short, spawned, lowered],
-            [Some(time_slice::SHORT_NS), Some(default_slice), Some(default_slice)]
+            [Some(SHORT_SLICE_NS), Some(default_slice), Some(default_slice)]
         );
         assert!(lowest > Some(default_slice), "the lowest priority must have the longest slice: {lowest:?}");
     }

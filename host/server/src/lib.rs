@@ -8,7 +8,6 @@ pub mod error;
 mod log_format;
 mod log_queue;
 pub mod logging;
-pub mod malloc;
 pub mod masking;
 pub mod quotes;
 pub mod restart;

@@ -1,10 +1,7 @@
 //! Restarts the running process in place, with `exec`.
 
-use std::{env, ffi::OsStr, fs, io, os::unix::process::CommandExt, path::PathBuf, process::Command};
+use std::{env, ffi::OsStr, io, os::unix::process::CommandExt, path::PathBuf, process::Command};
 
-/// The running executable, even after its file was replaced or deleted.
-const RUNNING_EXECUTABLE: &str = "/proc/self/exe";
-const PROCESS_NAME: &str = "/proc/self/comm";
 /// Set in the environment of a process that has restarted itself.
 const RESTARTED_VARIABLE: &str = "QUORATE_RESTARTED";
 
@@ -26,15 +23,7 @@ pub fn has_restarted() -> bool {
 
 /// Returns a path that starts the running executable.
 pub fn executable() -> PathBuf {
+    let path = env::current_exe().unwrap_or_default();
     // Linux appends " (deleted)" to the path of a replaced file.
-    env::current_exe().ok().filter(|path| path.exists()).unwrap_or_else(|| RUNNING_EXECUTABLE.into())
-}
-
-/// Resets the process name to `quorate`. A restart through `/proc/self/exe` names the process `exe`,
-/// which would hide it from `pgrep quorate`.
-pub fn restore_process_name() {
-    if fs::read(PROCESS_NAME).is_ok_and(|name| name == b"exe\n") {
-        // Ignore a failure: the node works under either name.
-        let _ = fs::write(PROCESS_NAME, "quorate");
-    }
+    if path.exists() { path } else { quorate_os::running_executable().unwrap_or(path) }
 }

@@ -66,6 +66,12 @@ pub async fn run(
     if config.node.trace_samples_per_million > 0 && config.node.traces_collector.is_none() {
         tracing::warn!("traces.begun_per_million has no effect without traces.collector");
     }
+    if !quorate_os::FSYNC_IS_DURABLE {
+        tracing::warn!(
+            "syncs are not durable on this operating system, so a power failure can lose acknowledged commands; use \
+             this node only for development"
+        );
+    }
     if let Ok(bound) = listener.local_addr() {
         for warning in reachability_warnings(&config, bound.ip()) {
             tracing::warn!("{warning}");

@@ -2,7 +2,7 @@
 
 use super::{error::ProcessError, logging};
 use std::{
-    fs, future,
+    future,
     io::{self, Read},
     thread,
     time::{Duration, Instant},
@@ -35,7 +35,7 @@ pub fn stop_on_signals_debounced(debounce: Duration) -> Result<CancellationToken
     let mut terminate = listen(SignalKind::terminate())?;
     let mut interrupt = listen(SignalKind::interrupt())?;
     // Under `nohup`, SIGHUP must stay ignored, so that the node outlives the terminal session.
-    let handles_hangup = !is_ignored(SignalKind::hangup());
+    let handles_hangup = !quorate_os::is_signal_ignored(SignalKind::hangup().as_raw_value());
     let mut hangup = handles_hangup.then(|| listen(SignalKind::hangup())).transpose()?;
     let stop = CancellationToken::new();
     let cancelled = stop.clone();
@@ -71,15 +71,6 @@ async fn recv_optional(signal: Option<&mut Signal>) {
     }
 }
 
-/// Returns whether this process ignores `signal`, for example because its parent arranged that. Always
-/// `false` except on Linux.
-fn is_ignored(signal: SignalKind) -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
-    ignored >> (signal.as_raw_value() - 1) & 1 == 1
-}
-
 /// Cancels `stop` when `input` reaches end of file. The input itself is discarded.
 fn stop_on_eof(mut input: impl Read + Send + 'static, stop: CancellationToken) -> Result<(), ProcessError> {
     let read = move || {
@@ -107,13 +98,5 @@ mod tests {
         assert!(!stop.is_cancelled());
         drop(writer);
         stop.cancelled().await;
-    }
-
-    #[cfg(target_os = "linux")]
-    #[test]
-    fn detects_ignored_signals() {
-        // The standard library ignores SIGPIPE at program start.
-        assert!(is_ignored(SignalKind::pipe()));
-        assert!(!is_ignored(SignalKind::terminate()));
     }
 }

@@ -28,8 +28,7 @@ pub(crate) fn sync_data(file: &File) -> io::Result<()> {
 /// Opens or creates a file for direct I/O, if its file system supports that.
 pub(crate) fn open_direct(path: &Path) -> io::Result<File> {
     let file = File::options().write(true).create(true).truncate(false).open(path)?;
-    #[cfg(target_os = "linux")]
-    if let Err(error) = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::DIRECT) {
+    if let Err(error) = quorate_os::enable_direct_io(&file) {
         tracing::debug!(path = %path.display(), %error, "direct I/O is unavailable; writing the file through the \
             page cache");
     }
@@ -51,8 +50,7 @@ pub(crate) fn write_direct(file: &File, bytes: &[u8], offset: u64) -> io::Result
 /// Reads a file after evicting it from the page cache, which can hold data that never reached the disk after
 /// a failed [`sync`].
 pub(crate) fn read_from_disk(path: &Path) -> io::Result<Vec<u8>> {
-    #[cfg(target_os = "linux")]
-    rustix::fs::fadvise(File::open(path)?, 0, None, rustix::fs::Advice::DontNeed)?;
+    quorate_os::evict_from_page_cache(&File::open(path)?)?;
     fs::read(path)
 }
 

@@ -1,5 +1,6 @@
 //! Provides a low-priority tokio runtime for bulk work, such as snapshot transfers.
 
+use rustix::process::{getpriority_process, setpriority_process};
 use std::sync::OnceLock;
 use tokio::{
     runtime::{Builder, Handle, Runtime},
@@ -43,7 +44,7 @@ impl Background {
             builder.thread_name("background");
             if let Some(set_priority) = self.set_priority {
                 builder.on_thread_start(set_priority);
-            } else {
+            } else if quorate_os::HAS_THREAD_PRIORITIES {
                 lower_priority(&mut builder);
             }
             builder
@@ -84,9 +85,7 @@ where
 }
 
 /// Lowers the priority of the runtime's threads, and of the threads that they spawn. Failures are ignored.
-#[cfg(target_os = "linux")]
 fn lower_priority(builder: &mut Builder) {
-    use rustix::process::{getpriority_process, setpriority_process};
     // On Linux, `None` means the calling thread. A thread inherits the priority of its parent, which may
     // already be lowered, so set an absolute value instead of an increment.
     if let Ok(niceness) = getpriority_process(None) {
@@ -97,13 +96,9 @@ fn lower_priority(builder: &mut Builder) {
     }
 }
 
-#[cfg(not(target_os = "linux"))]
-fn lower_priority(_: &mut Builder) {}
-
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
-    use rustix::process::getpriority_process;
 
     #[tokio::test]
     async fn background_threads_and_their_children_have_lower_priority() {

@@ -201,6 +201,29 @@ fn restricted_libraries_are_used_only_by_allowed_crates() {
     }
 }
 
+#[test]
+fn only_the_os_crate_knows_the_operating_system() {
+    let allowed = ["common/os", "host/machine/src/settings.rs"].map(|path| checkout().join(path));
+    let mut found = Vec::new();
+    for directory in ["backup", "cli", "client", "common", "gateways", "host", "proto", "tools"] {
+        for path in sources(&checkout().join(directory)) {
+            let source = read(&path);
+            // Tests may depend on Linux.
+            let product = source.split("\nmod tests {").next().expect("there is a first part");
+            let mut lines = product.lines().filter(|line| !line.contains("cfg(all(test"));
+            let depends = lines
+                .any(|line| ["target_os = ", "\"/proc", "\"/sys/"].iter().any(|word| line.contains(word)));
+            if depends
+                && !path.ends_with("testing.rs")
+                && !allowed.iter().any(|allowed| path.starts_with(allowed))
+            {
+                found.push(path);
+            }
+        }
+    }
+    assert!(found.is_empty(), "move the code for Linux to common/os: {found:#?}");
+}
+
 /// The crates that do no I/O, read no clock, draw no randomness and own no thread.
 const PURE_CRATES: [&str; 5] = ["consensus", "replica", "catalog", "placement", "node"];
 

@@ -19,6 +19,7 @@ use quorate_command::{
     failure::Failure,
     output::{Output, Report, note, time},
 };
+use quorate_os::BROWSER_PROGRAM;
 use quorate_proto::reason;
 use reqwest::Url;
 use serde::Serialize;
@@ -27,7 +28,6 @@ use store::{Login, Store};
 use tokio::process::Command;
 
 const HELP: &str = "The login is stored in $XDG_CONFIG_HOME/quorate/logins, or ~/.config/quorate/logins. Later commands use it if they name the same servers, and have no other token.";
-const BROWSER_PROGRAM: &str = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
 
 /// `quorate login`
 #[derive(Args, Debug)]

@@ -17,10 +17,10 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(LEASE_MS / 3);
 
 /// Returns the address that identifies this gateway in reports. A wildcard address is replaced by the host
-/// name where Linux provides one.
+/// name.
 pub(crate) fn display_address(listen: SocketAddr) -> String {
-    match std::fs::read_to_string("/proc/sys/kernel/hostname") {
-        Ok(host) if listen.ip().is_unspecified() => format!("{}:{}", host.trim(), listen.port()),
+    match quorate_os::host_name() {
+        Some(host) if listen.ip().is_unspecified() => format!("{host}:{}", listen.port()),
         _ => listen.to_string(),
     }
 }

@@ -3,10 +3,10 @@
 use super::{
     Rewinder,
     accessors::{Controls, Operation},
-    page_map::revert_to_backing,
     saved_pages::SavedPages,
 };
 use crate::state::HostState;
+use quorate_os::revert_to_backing;
 use std::{mem, ptr, slice};
 use wasmtime::{
     Result, Store,

@@ -3,7 +3,7 @@
 //!
 //! | State | How it is restored |
 //! | --- | --- |
-//! | Linear memories | [`saved_pages`] copies back the pages that [`page_map`] reports. |
+//! | Linear memories | [`saved_pages`] copies back the pages that [`PageMap`] reports. |
 //! | Mutable globals | Functions that [`mod@instrument`] appends to each module copy them back. |
 //! | Tables, segments, the plugin's own resources | A plugin whose code can change them is never rewound. |
 //! | Memory sizes, handles of WASI resources | An instance that has changed them is discarded. |
@@ -16,7 +16,6 @@ mod baseline;
 mod budget;
 mod idle;
 mod instrument;
-mod page_map;
 mod saved_pages;
 
 pub(crate) use accessors::Accessors;
@@ -24,8 +23,8 @@ pub(crate) use baseline::Baseline;
 pub(crate) use budget::CaptureBudget;
 pub(crate) use idle::{IdleInstance, IdleInstances, PluginKey};
 pub(crate) use instrument::instrument;
-pub(crate) use page_map::PageMap;
 
+use quorate_os::PageMap;
 use std::sync::Arc;
 
 /// The per-plugin state for rewinding instances.

@@ -5,8 +5,8 @@
 //! are saved when they are first found modified, so the cost depends on the working set and not on the size
 //! of the memory.
 
-use super::page_map::{PageMap, revert_to_backing};
 use memmap2::MmapMut;
+use quorate_os::{PageMap, revert_to_backing};
 use std::ops::Range;
 use wasmtime::{Result, ensure};
 

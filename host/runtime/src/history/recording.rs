@@ -4,7 +4,6 @@ use super::History;
 use crate::{
     clock,
     counters::{CallKind, DurationHistogram, calls::CallCounters},
-    metrics::{cpu_time, resident_bytes},
     spawn_blocking,
 };
 use quorate_node::history::{
@@ -154,8 +153,8 @@ impl History {
             queries: metrics.calls[CallKind::Query as usize].total(),
             errors: metrics.failures.get(),
             traps: metrics.calls.iter().map(CallCounters::trapped).sum(),
-            cpu_ms: cpu_time().map_or(0, millis),
-            memory_bytes: resident_bytes().unwrap_or(0),
+            cpu_ms: quorate_os::cpu_time().map_or(0, millis),
+            memory_bytes: quorate_os::resident_bytes().unwrap_or(0),
             disk_free_bytes,
             disk_bytes,
             command_latency: counts(&metrics.command_latency),

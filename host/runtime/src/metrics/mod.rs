@@ -15,4 +15,3 @@ mod tenants;
 
 pub use crate::counters::{Distribution, Family, Labels, MetricKind, Sample, SampleValue};
 pub use scrape::NodeMetrics;
-pub(crate) use system::{cpu_time, resident_bytes};

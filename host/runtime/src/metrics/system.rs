@@ -2,46 +2,16 @@
 
 use super::{Family, Labels, NodeMetrics};
 use crate::counters::label;
+use quorate_os::{cpu_time, open_files, resident_bytes};
 use quorate_tls::{Lifetime, Role};
 use quorate_types::Level;
 use rustix::{
     fs::statvfs,
-    param::{clock_ticks_per_second, page_size},
     process::{Resource, getrlimit},
 };
-use std::{
-    fs,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
-
-/// The positions of the user and kernel CPU times in `/proc/self/stat`, counted from the field after the
-/// process name.
-const USER_TIME_FIELD: usize = 11;
-const KERNEL_TIME_FIELD: usize = 12;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 const MILLIS_PER_SECOND: f64 = 1e3;
-
-/// Returns the CPU time of this process, or `None` if `/proc` does not provide it.
-pub(crate) fn cpu_time() -> Option<Duration> {
-    let stat = fs::read_to_string("/proc/self/stat").ok()?;
-    // The process name may contain any character, and ends at the last parenthesis.
-    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-    let ticks = |index: usize| fields.get(index)?.parse::<u64>().ok();
-    let total = ticks(USER_TIME_FIELD)? + ticks(KERNEL_TIME_FIELD)?;
-    Duration::from_secs(total).checked_div(u32::try_from(clock_ticks_per_second()).ok()?)
-}
-
-/// Returns the resident memory of this process, or `None` if `/proc` does not provide it.
-pub(crate) fn resident_bytes() -> Option<u64> {
-    let pages = fs::read_to_string("/proc/self/statm").ok()?;
-    let resident: u64 = pages.split(' ').nth(1)?.parse().ok()?;
-    Some(resident * u64::try_from(page_size()).ok()?)
-}
-
-fn open_files() -> Option<u64> {
-    // Subtract the descriptor that reads the directory itself.
-    u64::try_from(fs::read_dir("/proc/self/fd").ok()?.count()).ok()?.checked_sub(1)
-}
 
 /// Returns one unlabeled series, or no series if `value` is `None`.
 fn optional_series<V>(value: Option<V>) -> impl Iterator<Item = (Labels, V)> {

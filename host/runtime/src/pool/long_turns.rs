@@ -9,7 +9,6 @@ use crate::{
 use quorate_node::quotas::Load;
 use rustix::process::Pid;
 use std::{
-    fs,
     sync::{
         Arc, Condvar, Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
@@ -255,10 +254,4 @@ pub(super) fn run_monitor(shared: &Arc<PoolShared>) {
         // Limits how often the monitor can be woken.
         thread::sleep(LONG_TURN_THRESHOLD);
     }
-}
-
-/// Returns the OS ID of the calling thread, or `None` on platforms without per-thread priorities.
-pub(super) fn current_thread_id() -> Option<Pid> {
-    let path = fs::read_link("/proc/thread-self").ok()?;
-    Pid::from_raw(path.file_name()?.to_str()?.parse().ok()?)
 }

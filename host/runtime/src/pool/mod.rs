@@ -20,7 +20,7 @@ use crate::{
     mutex::lock,
     thread_priority::{Priority, lower_priority, use_short_slices_until_lowered},
 };
-use long_turns::{MonitorSignal, ThreadSlots, current_thread_id};
+use long_turns::{MonitorSignal, ThreadSlots};
 use quorate_node::quotas::Load;
 use quorate_types::shares::{FairQueue, WEIGHT_DEFAULT};
 use std::{
@@ -145,7 +145,7 @@ impl PoolShared {
 
     /// Runs mailboxes until the pool stops, or this thread is no longer needed.
     fn run_thread(&self) {
-        let thread = current_thread_id();
+        let thread = quorate_os::current_thread_id();
         if self.priority == Priority::Normal {
             use_short_slices_until_lowered();
         } else if thread.is_some() {

@@ -8,7 +8,7 @@ use super::{
     keys::{Key, Syntax, VARIABLE_PREFIX},
 };
 use crate::quotes::unquoted;
-use std::{ffi::OsString, fs, ops::Range};
+use std::{ffi::OsString, ops::Range};
 use toml::{
     Spanned,
     de::{DeTable, DeValue},
@@ -52,8 +52,7 @@ impl Environment {
 
     /// Returns the name of this machine or pod, or an empty string if it is unknown.
     pub(super) fn host_name(&self) -> String {
-        let from_kernel = || fs::read_to_string("/proc/sys/kernel/hostname").ok();
-        self.host_name.clone().or_else(from_kernel).unwrap_or_default().trim().to_owned()
+        self.host_name.clone().or_else(quorate_os::host_name).unwrap_or_default().trim().to_owned()
     }
 
     /// Sets the variables' keys in a parsed file whose text has `text_bytes` bytes.

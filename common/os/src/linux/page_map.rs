@@ -20,7 +20,8 @@ const SWAPPED: u64 = 1 << 62;
 const FILE: u64 = 1 << 61;
 
 /// The page table of this process.
-pub(crate) struct PageMap {
+#[derive(Debug)]
+pub struct PageMap {
     file: File,
     page_bytes: usize,
     /// Whether to use `PAGEMAP_SCAN` of Linux 6.7, instead of reading an entry for every page.
@@ -31,8 +32,8 @@ impl PageMap {
     /// Selects the fastest permitted method that passes a self-test.
     ///
     /// # Errors
-    /// If no method works, as on systems other than Linux.
-    pub(crate) fn open(may_scan: bool) -> io::Result<Self> {
+    /// If no method works.
+    pub fn open(may_scan: bool) -> io::Result<Self> {
         let mut map =
             Self { file: File::open(PATH)?, page_bytes: rustix::param::page_size(), uses_scan: may_scan };
         if map.self_test().is_err() {
@@ -56,12 +57,17 @@ impl PageMap {
         }
     }
 
-    pub(super) fn page_bytes(&self) -> usize {
+    /// The size of a page: 4 KiB on x86-64, and 4, 16 or 64 KiB on ARM64.
+    #[must_use]
+    pub fn page_bytes(&self) -> usize {
         self.page_bytes
     }
 
     /// Returns the offsets of the private pages in ascending order. `memory` must consist of whole pages.
-    pub(super) fn private_pages(&self, memory: &[u8]) -> io::Result<Vec<usize>> {
+    ///
+    /// # Errors
+    /// If the kernel refuses the query.
+    pub fn private_pages(&self, memory: &[u8]) -> io::Result<Vec<usize>> {
         if self.uses_scan { self.scan(memory) } else { self.read(memory) }
     }
 
@@ -145,8 +151,14 @@ mod scan {
 }
 
 /// Frees whole pages of a private mapping, which then read as its backing.
+///
+/// # Errors
+/// If the start is not aligned to a page.
+///
+/// # Panics
+/// If the length is not a multiple of the page size.
 #[allow(unsafe_code)]
-pub(super) fn revert_to_backing(pages: &mut [u8]) -> io::Result<()> {
+pub fn revert_to_backing(pages: &mut [u8]) -> io::Result<()> {
     assert!(pages.len().is_multiple_of(rustix::param::page_size()), "the kernel would round the length up");
     // SAFETY: the pages stay mapped, and only their content changes, which the exclusive borrow permits. The kernel
     // refuses an unaligned start.
@@ -156,7 +168,7 @@ pub(super) fn revert_to_backing(pages: &mut [u8]) -> io::Result<()> {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
 mod tests {
     use super::*;
     use memmap2::MmapOptions;

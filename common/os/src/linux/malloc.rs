@@ -1,7 +1,6 @@
 //! Limits the memory that the C library's allocator retains. RocksDB uses that allocator, while Rust code
 //! uses mimalloc.
 
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 use std::{env, ffi::OsString};
 
 /// The allocator settings, as (environment variable that overrides it, `mallopt` parameter, value).
@@ -13,18 +12,15 @@ use std::{env, ffi::OsString};
 /// In addition, a request about many groups needs a large allocation. After freeing one, glibc by default
 /// serves the next from the heap, and does not trim the heap until twice that size is free, which wastes up
 /// to 64 MiB. Explicit thresholds disable both behaviors.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 const SETTINGS: [(&str, libc::c_int, libc::c_int); 3] = [
     ("MALLOC_ARENA_MAX", libc::M_ARENA_MAX, 2),
     ("MALLOC_MMAP_THRESHOLD_", libc::M_MMAP_THRESHOLD, 2 << 20),
     ("MALLOC_TRIM_THRESHOLD_", libc::M_TRIM_THRESHOLD, 2 << 20),
 ];
 /// The environment variable that can configure all of these settings, and others.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 const TUNABLES_VARIABLE: &str = "GLIBC_TUNABLES";
 
 /// Returns the settings that the environment does not override.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn unset_settings(
     variable: impl Fn(&str) -> Option<OsString>,
 ) -> impl Iterator<Item = (&'static str, libc::c_int, libc::c_int)> {
@@ -32,10 +28,7 @@ fn unset_settings(
     SETTINGS.into_iter().filter(move |(name, ..)| !has_tunables && variable(name).is_none())
 }
 
-/// Limits the memory that glibc's allocator retains, except where the environment overrides a setting. Must
-/// be called before other threads start. With another C library, this does nothing.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-pub fn configure() {
+pub(super) fn configure() {
     for (_, setting, value) in unset_settings(|name| env::var_os(name)) {
         // SAFETY: `mallopt` takes two integers, and only affects future allocations. A refused setting keeps
         // its old value, which is harmless: the node only uses more memory.
@@ -44,10 +37,7 @@ pub fn configure() {
     }
 }
 
-#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-pub fn configure() {}
-
-#[cfg(all(test, target_os = "linux", target_env = "gnu"))]
+#[cfg(test)]
 mod tests {
     use super::*;
 
