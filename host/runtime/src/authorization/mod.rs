@@ -150,8 +150,11 @@ impl Authorizer {
         let digest = text.secret.digest();
         let secret_matches = || self.state().access().token(text.token).map(|token| token.secret == digest);
         let mut is_match = secret_matches();
-        if is_match.is_none() && self.freshness.applied_index() < text.index {
-            self.freshness.catch_up(text.index, deadline).await?;
+        if is_match.is_none() {
+            if self.freshness.applied_index() < text.index {
+                self.freshness.catch_up(text.index, deadline).await?;
+            }
+            // Even without a wait, the token may have been applied since the first look-up.
             is_match = secret_matches();
         }
         match is_match {
