@@ -22,8 +22,8 @@ pub struct Candidate {
 pub struct Requirements<'a> {
     /// The number of nodes to choose.
     pub replicas: usize,
-    /// The fingerprint of the WebAssembly engine that data replicas must run.
-    pub engine_fingerprint: &'a str,
+    /// The fingerprint of the WebAssembly engine that data replicas must run, or `None` if any engine will do.
+    pub engine_fingerprint: Option<&'a str>,
     pub placement: &'a GroupPlacement,
     /// The size of the group's initial state.
     pub bytes: u64,
@@ -181,7 +181,9 @@ fn eligible(
             not_live.push(node.id);
         } else if !node.accepts_replicas() {
             not_open.push(node.id);
-        } else if !role.is_witness() && node.engine_fingerprint != wanted.engine_fingerprint {
+        } else if !role.is_witness()
+            && wanted.engine_fingerprint.is_some_and(|engine| engine != node.engine_fingerprint)
+        {
             other_engine.push(node.id);
         } else {
             eligible.push(index);

@@ -2,9 +2,7 @@
 
 use super::facts::registered_facts;
 use quorate_catalog::{CatalogState, Group, Node, RangeNodes};
-use quorate_placement::{
-    Candidate, DiskFacts, NodeFacts, NodeHealth, Requirements, most_common_engine, place, place_witnesses,
-};
+use quorate_placement::{Candidate, DiskFacts, NodeFacts, NodeHealth, Requirements, place, place_witnesses};
 use quorate_types::{MemberRole, NodeId};
 use std::collections::BTreeSet;
 
@@ -54,13 +52,11 @@ pub fn range_nodes(
     bytes: u64,
     disk_fill_percent: u32,
 ) -> Result<RangeNodes, String> {
-    let engine_fingerprint =
-        model.required_engine().or_else(|| most_common_engine(candidates)).unwrap_or_default();
     let choose = |role: MemberRole, taken: &[NodeId]| {
         let model_nodes: Vec<NodeId> = model.desired_nodes(role).collect();
         let wanted = Requirements {
             replicas: model_nodes.len(),
-            engine_fingerprint,
+            engine_fingerprint: model.required_engine(),
             placement: &model.placement,
             bytes,
             disk_fill_percent,

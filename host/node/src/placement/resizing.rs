@@ -1,7 +1,7 @@
 //! The driver's rule that adds or removes one replica at a time, until a group has its desired number.
 
 use quorate_catalog::Group;
-use quorate_placement::{Candidate, GroupFacts, NodeHealth, Requirements, most_common_engine, place};
+use quorate_placement::{Candidate, GroupFacts, NodeHealth, Requirements, place};
 use quorate_types::{MemberRole, NodeId, PlacementAction};
 
 /// Returns the next step for a group that has too few or too many replicas. The error describes what prevents
@@ -15,10 +15,7 @@ pub(super) fn next_step(
     let voters: Vec<NodeId> = group.desired_nodes(MemberRole::Voter).collect();
     let wanted = Requirements {
         replicas: 1,
-        engine_fingerprint: group
-            .required_engine()
-            .or_else(|| most_common_engine(candidates))
-            .unwrap_or_default(),
+        engine_fingerprint: group.required_engine(),
         placement: &group.placement,
         bytes: facts.bytes,
         disk_fill_percent,

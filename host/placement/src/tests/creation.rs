@@ -3,7 +3,7 @@
 use super::*;
 
 pub(super) fn requirements(replicas: usize, placement: &GroupPlacement) -> Requirements<'_> {
-    Requirements { replicas, engine_fingerprint: "", placement, bytes: 0, disk_fill_percent: 80 }
+    Requirements { replicas, engine_fingerprint: Some(""), placement, bytes: 0, disk_fill_percent: 80 }
 }
 
 fn place_three(cluster: &Cluster) -> Vec<NodeId> {
@@ -80,6 +80,14 @@ fn witness_is_placed_in_another_zone_regardless_of_node_engine_fingerprint() {
     assert_eq!(witnesses(0), Ok(ids(&[])));
     assert_eq!(witnesses(2), Ok(ids(&[4, 3])));
     assert_eq!(witnesses(3).unwrap_err().eligible_count(), 2);
+}
+
+#[test]
+fn group_that_needs_no_particular_engine_is_placed_on_different_ones() {
+    let (mut cluster, placement) = (Cluster::new("---"), GroupPlacement::default());
+    cluster.node(3).engine_fingerprint = "other".into();
+    let wanted = Requirements { engine_fingerprint: None, ..requirements(3, &placement) };
+    assert_eq!(place(&cluster.candidates(), &[], wanted), Ok(ids(&[1, 2, 3])));
 }
 
 #[test]

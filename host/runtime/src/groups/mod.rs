@@ -24,8 +24,8 @@ use crate::{
 use quorate_catalog::{CatalogReply, CatalogState, Change, Group, NewGroup, catalog_group};
 use quorate_consensus::{Order, Request};
 use quorate_types::{
-    CheckpointMode, GroupId, GroupLimits, GroupName, GroupPlacement, Level, MachineKind, NodeId,
-    PluginDigest, PluginReference,
+    CheckpointMode, ExecutionVersion, GroupId, GroupLimits, GroupName, GroupPlacement, Level, MachineKind,
+    NodeId, PluginDigest, PluginReference,
 };
 use std::{
     collections::BTreeSet,
@@ -82,7 +82,7 @@ impl Groups {
         if let Some(group) = self.cluster.catalog_state().group_named(&request.name).cloned() {
             return self.handle_repeated_create(&request, &group, deadline).await;
         }
-        let (group, reservation) = self.place(request.clone(), deadline).await?;
+        let (group, reservation) = self.place(request.clone(), None, deadline).await?;
         let changed = self.catalog.change(Change::CreateGroup(group), deadline).await;
         drop(reservation);
         let changed = match changed {
@@ -113,10 +113,12 @@ impl Groups {
     }
 
     /// Chooses the nodes and the remaining settings of a new group. The caller must keep the returned
-    /// reservation of those nodes until the catalog has recorded the group.
+    /// reservation of those nodes until the catalog has recorded the group. The execution version is the newest
+    /// possible one, unless `execution` names another.
     pub(crate) async fn place(
         &self,
         create: CreateGroup,
+        execution: Option<ExecutionVersion>,
         deadline: Deadline,
     ) -> Result<(NewGroup, Reservation<'_>), RequestError> {
         let CreateGroup {
@@ -138,6 +140,9 @@ impl Groups {
         if kind == MachineKind::Memory {
             self.quotas.admit_memory_machine(name.tenant(), deadline).await?;
         }
+        let PluginPreferences { execution: newest, retries_timers } =
+            self.execution_selector.select(digest, deadline).await?;
+        let execution = execution.unwrap_or(newest);
         let has_explicit_nodes = !nodes.is_empty() || !witness_nodes.is_empty();
         let reservation = self.node_selector.reservations.begin(name.clone());
         let nodes = if nodes.is_empty() {
@@ -145,7 +150,7 @@ impl Groups {
             let wanted = replicas.unwrap_or_else(|| voters.saturating_sub(witnesses).max(1));
             let chosen = self
                 .node_selector
-                .select_data_nodes(wanted, &witness_nodes, &placement, &reservation, deadline)
+                .select_data_nodes(wanted, &witness_nodes, execution, &placement, &reservation, deadline)
                 .await;
             chosen.map_err(|(available, detail)| RequestError::GroupUnplaced {
                 name: name.clone(),
@@ -163,8 +168,6 @@ impl Groups {
         } else {
             self.node_selector.reserve_named_nodes(witness_nodes, &reservation, deadline).await?
         };
-        let PluginPreferences { execution, retries_timers } =
-            self.execution_selector.select(digest, deadline).await?;
         if retries_timers && omitted_limits.contains(&default_limits::TIMER_RETRY_LIMIT) {
             limits.timer_retry_ms_max = GroupLimits::REQUESTED_TIMER_RETRY_MS;
         }

@@ -2,8 +2,8 @@
 
 use super::reservations::{Reservation, Reservations};
 use crate::{Deadline, RequestError, clock, cluster::Cluster};
-use quorate_placement::{Candidate, Requirements, most_common_engine, place, place_witnesses};
-use quorate_types::{GroupPlacement, NodeId};
+use quorate_placement::{Requirements, most_common_engine, place, place_witnesses};
+use quorate_types::{ExecutionVersion, GroupPlacement, NodeId};
 use std::{sync::Arc, time::Duration};
 
 /// For this long after startup, placement waits for known nodes that are unreachable, because they may be
@@ -36,6 +36,7 @@ impl NodeSelector {
         &self,
         wanted: usize,
         excluded: &[NodeId],
+        execution: ExecutionVersion,
         placement: &GroupPlacement,
         reservation: &Reservation<'_>,
         deadline: Deadline,
@@ -44,7 +45,13 @@ impl NodeSelector {
         let wait_deadline = self.unreachable_deadline(deadline);
         loop {
             let placed = reservation.choose(&self.cluster, |candidates| {
-                place(candidates, excluded, self.requirements(candidates, wanted, placement))
+                let engine_fingerprint =
+                    most_common_engine(candidates).filter(|_| execution.depends_on_engine());
+                place(
+                    candidates,
+                    excluded,
+                    Requirements { engine_fingerprint, ..self.requirements(wanted, placement) },
+                )
             });
             let error = match placed {
                 Ok(nodes) => return Ok(nodes),
@@ -73,7 +80,7 @@ impl NodeSelector {
         let wait_deadline = self.unreachable_deadline(deadline);
         loop {
             let placed = reservation.choose(&self.cluster, |candidates| {
-                place_witnesses(candidates, data, self.requirements(candidates, wanted, placement))
+                place_witnesses(candidates, data, self.requirements(wanted, placement))
             });
             let error = match placed {
                 Ok(nodes) => return Ok(nodes),
@@ -91,15 +98,10 @@ impl NodeSelector {
         }
     }
 
-    fn requirements<'a>(
-        &self,
-        candidates: &'a [Candidate],
-        replicas: usize,
-        placement: &'a GroupPlacement,
-    ) -> Requirements<'a> {
+    fn requirements<'a>(&self, replicas: usize, placement: &'a GroupPlacement) -> Requirements<'a> {
         Requirements {
             replicas,
-            engine_fingerprint: most_common_engine(candidates).unwrap_or_default(),
+            engine_fingerprint: None,
             placement,
             bytes: 0,
             disk_fill_percent: self.cluster.catalog_state().placement_settings().disk_fill_percent,

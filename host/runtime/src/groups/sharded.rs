@@ -60,7 +60,7 @@ impl Groups {
         let (mut ranges, mut reservations) = (Vec::new(), Vec::new());
         for range_index in 0..=sharding.boundaries.len() {
             let (mut group, reservation) =
-                self.place(CreateGroup { sharding: None, ..request.clone() }, deadline).await?;
+                self.place(CreateGroup { sharding: None, ..request.clone() }, None, deadline).await?;
             // The first node becomes the leader, so rotate the named nodes to spread the leaders of the
             // ranges.
             group.nodes.rotate_left(range_index.checked_rem(request.nodes.len()).unwrap_or(0));

@@ -98,8 +98,8 @@ impl Imports {
     ) -> Result<(NewGroup, Reservation<'_>), RequestError> {
         let wanted = create.replicas.unwrap_or(REPLICAS_DEFAULT);
         // This also waits for a new cluster to reach its level.
-        let placed = self.groups.place(create, deadline).await;
-        let (mut group, reservation) = placed.map_err(|error| match error {
+        let placed = self.groups.place(create, execution, deadline).await;
+        let placed = placed.map_err(|error| match error {
             // The remedy of `GroupUnplaced` would suggest creating an empty group under the name.
             RequestError::GroupUnplaced { available, detail, .. } => {
                 RequestError::NotEnoughNodes { wanted, available, detail }
@@ -107,8 +107,7 @@ impl Imports {
             error => error,
         })?;
         self.catalog.require_finalized(Level::BACKUPS, "restoring or forking a group", deadline).await?;
-        group.execution = execution.unwrap_or(group.execution);
-        Ok((group, reservation))
+        Ok(placed)
     }
 
     /// Gives an imported group its final name if it is ready, and otherwise reports the pending step.

@@ -427,7 +427,7 @@ impl Simulation {
         };
         let wanted = Requirements {
             replicas,
-            engine_fingerprint: ENGINE,
+            engine_fingerprint: Some(ENGINE),
             placement: &GroupPlacement::default(),
             bytes: 0,
             disk_fill_percent: catalog.placement_settings().disk_fill_percent,

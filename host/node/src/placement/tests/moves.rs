@@ -111,7 +111,7 @@ fn every_node_learns_which_disks_are_full_and_avoids_them_for_new_groups() {
         let placement = &GroupPlacement::default();
         let wanted = Requirements {
             replicas: 3,
-            engine_fingerprint: "engine",
+            engine_fingerprint: None,
             placement,
             bytes: 0,
             disk_fill_percent: 80,
