@@ -134,7 +134,8 @@ fn simulate(
         .or(thread::available_parallelism().ok())
         .min(NonZeroUsize::new(CONCURRENT_GROUPS_MAX / groups));
     let threads = threads.unwrap_or(NonZeroUsize::MIN);
-    let engine = trial_engine_for((groups * threads.get()).min(CONCURRENT_GROUPS_MAX), Some(diagnostics))?;
+    let engine = trial_engine_for((groups * threads.get()).min(CONCURRENT_GROUPS_MAX), Some(diagnostics))
+        .map_err(|failure| failure.remedy("lower --jobs, because each job reserves address space"))?;
     application.plugins = loader.compile(&engine)?;
 
     let simulation = Simulation::new(application, config).map_err(failed)?;
