@@ -18,6 +18,9 @@ async fn until(released: &ReleasedCluster, line: &str, condition: impl Fn(&Value
 async fn drain_and_rebalance_work_before_upgrade_finalization_and_automatic_placement_initially_only_advises()
 {
     let release = Release::V0_2;
+    if release.skip_if_foreign() {
+        return;
+    }
     let mut released = ReleasedCluster::unpack(release).await;
     released.start("three", Expected::load(release, "three").time_ms_after(Duration::from_secs(60))).await;
     let run = async |line: &str| until(&released, line, |_| true).await;

@@ -6,6 +6,9 @@ use std::time::Duration;
 
 #[tokio::test]
 async fn restore_warns_that_old_plugins_repeat_fencing_tokens_and_plugin_upgrade_fixes_it() {
+    if Release::V0_2.skip_if_foreign() {
+        return;
+    }
     for release in [Release::V0_1, Release::V0_2] {
         let mut released = ReleasedCluster::unpack(release).await;
         released.start("one", Expected::load(release, "one").time_ms_after(Duration::from_secs(60))).await;

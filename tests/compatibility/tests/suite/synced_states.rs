@@ -6,6 +6,9 @@ use std::{fs, time::Duration};
 
 #[tokio::test]
 async fn store_backed_group_keeps_local_snapshots_until_the_cluster_upgrade_is_finalized() {
+    if Release::V0_2.skip_if_foreign() {
+        return;
+    }
     let mut released = ReleasedCluster::unpack(Release::V0_2).await;
     let node = released.directory().join("one/n1");
     let configuration = fs::read_to_string(node.join("node.toml")).unwrap()

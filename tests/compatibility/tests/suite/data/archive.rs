@@ -39,6 +39,19 @@ impl Release {
         }
     }
 
+    /// Returns whether this machine cannot run the groups in the release's data, and if so reports the test as skipped.
+    /// Before 0.3, they are on execution version 1, which binds them to the architecture that they were created on.
+    pub(crate) fn skip_if_foreign(self) -> bool {
+        let is_foreign = self < Self::V0_3 && !cfg!(target_arch = "x86_64");
+        if is_foreign {
+            quorate_skip::report_skipped(
+                &format!("the data of release {}", self.commit()),
+                "its groups need x86-64",
+            );
+        }
+        is_foreign
+    }
+
     /// The release's highest level, and its data format at that level.
     pub(crate) fn level_and_format(self) -> (u32, u32) {
         match self {

@@ -285,6 +285,9 @@ async fn assert_finalizes_and_moves_to_disk(
 }
 
 async fn assert_opens(release: Release, cluster: &str) {
+    if release.skip_if_foreign() {
+        return;
+    }
     let expected = Expected::load(release, cluster);
     let mut released = ReleasedCluster::unpack(release).await;
     let snapshots = released.snapshots(cluster);

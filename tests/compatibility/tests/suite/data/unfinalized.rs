@@ -16,6 +16,9 @@ async fn cluster_with_unfinalized_upgrade_to_0_3_can_upgrade_again_roll_back_and
 }
 
 async fn assert_upgrades_through(release: Release) {
+    if Release::V0_2.skip_if_foreign() {
+        return;
+    }
     let Some(previous) = release.built_file("quorate") else { return };
     let expected = Expected::load(Release::V0_2, "three");
     let mut released = ReleasedCluster::unpack(Release::V0_2).await;

@@ -297,6 +297,9 @@ fn add_watch_fields(released: &ReleasedCluster, facts: &mut BTreeSet<String>) {
 
 #[tokio::test]
 async fn commands_keep_their_json_fields() {
+    if Release::V0_1.skip_if_foreign() {
+        return;
+    }
     let mut released = ReleasedCluster::unpack(Release::V0_1).await;
     released.start("three", Expected::load(Release::V0_1, "three").time_ms_after(Duration::ZERO)).await;
     let mut facts = BTreeSet::new();
