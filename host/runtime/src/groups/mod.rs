@@ -140,9 +140,7 @@ impl Groups {
         if kind == MachineKind::Memory {
             self.quotas.admit_memory_machine(name.tenant(), deadline).await?;
         }
-        let PluginPreferences { execution: newest, retries_timers } =
-            self.execution_selector.select(digest, deadline).await?;
-        let execution = execution.unwrap_or(newest);
+        let oldest = execution.unwrap_or(self.execution_selector.select(digest, deadline).await?.execution);
         let has_explicit_nodes = !nodes.is_empty() || !witness_nodes.is_empty();
         let reservation = self.node_selector.reservations.begin(name.clone());
         let nodes = if nodes.is_empty() {
@@ -150,7 +148,7 @@ impl Groups {
             let wanted = replicas.unwrap_or_else(|| voters.saturating_sub(witnesses).max(1));
             let chosen = self
                 .node_selector
-                .select_data_nodes(wanted, &witness_nodes, execution, &placement, &reservation, deadline)
+                .select_data_nodes(wanted, &witness_nodes, oldest, &placement, &reservation, deadline)
                 .await;
             chosen.map_err(|(available, detail)| RequestError::GroupUnplaced {
                 name: name.clone(),
@@ -168,6 +166,10 @@ impl Groups {
         } else {
             self.node_selector.reserve_named_nodes(witness_nodes, &reservation, deadline).await?
         };
+        // A new cluster may have raised its level during the wait for nodes. Nodes that suit a version suit newer ones.
+        let PluginPreferences { execution: newest, retries_timers } =
+            self.execution_selector.select(digest, deadline).await?;
+        let execution = execution.unwrap_or(newest);
         if retries_timers && omitted_limits.contains(&default_limits::TIMER_RETRY_LIMIT) {
             limits.timer_retry_ms_max = GroupLimits::REQUESTED_TIMER_RETRY_MS;
         }
