@@ -66,12 +66,14 @@ async fn check_same_outcomes(cluster: &Cluster, plugin: &str, commands: [&str; 3
     assert!(output.stdout.contains("0 differ"), "{output:?}");
     assert_eq!(current_plugin(cluster), NEXT_PLUGIN);
     cluster.assert_replicas_converge("group").await;
-    // A replay cannot cross the upgrade, so it starts from a newer snapshot.
-    let first = upgrade(cluster, &["--verify-only"]);
-    assert!(first.code == 0 && first.stdout.contains("no outcomes were compared"), "{first:?}");
-    cluster.submit("group", commands[0]).await;
-    let second = upgrade(cluster, &["--verify-only", "--output", "json"]).json();
-    assert_eq!((&second["commands"], &second["differing"]), (&1.into(), &0.into()), "{second}");
+    // A replay cannot cross the upgrade. A memory machine took a snapshot at it, but a store machine needs a new one.
+    if plugin == "kv" {
+        let first = upgrade(cluster, &["--verify-only"]);
+        assert!(first.code == 0 && first.stdout.contains("no outcomes were compared"), "{first:?}");
+        cluster.submit("group", commands[0]).await;
+        let second = upgrade(cluster, &["--verify-only", "--output", "json"]).json();
+        assert_eq!((&second["commands"], &second["differing"]), (&1.into(), &0.into()), "{second}");
+    }
 }
 
 async fn version_with_different_outcomes_needs_explicit_acceptance(cluster: &Cluster) {
